@@ -15,7 +15,7 @@ starling_module(cluster IN network USES transport config shares
 
 starling_module(data EXCEPT experiment USES cli objectives
   LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip starling::csv
-  starling::xxhash nlohmann_json::nlohmann_json)
+  nlohmann_json::nlohmann_json)
 starling_module(experiment SMALL IN data USES data config shares
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::csv ${CMAKE_DL_LIBS})
 

@@ -90,7 +90,7 @@ inline Column packed_product(const Column& matrix, const Column& v) {
 }
 
 // A <- diag(s) A diag(s)
-inline void scale_packed(Column& matrix, const Column& s) {
+inline void scale_packed(Eigen::Ref<Column> matrix, const Column& s) {
   for (Index i = 0; i < s.size(); ++i) {
     auto row = matrix.segment(packed_size(i), i + 1);
     row = (row * s[i]).cwiseProduct(s.head(i + 1));

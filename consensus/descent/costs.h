@@ -22,30 +22,39 @@ inline double cholesky_seconds(double d) { return d * d * d / 6 / kCholeskyRate;
 // Whether a pass takes a millisecond or more.
 inline bool has_costly_passes(const ProblemSize& size) { return size.gradient_work >= 1 << 22; }
 
-// How many of its rows a node puts into a sampled Hessian (hessian_guess.h). With s rows on all
-// nodes and d columns, a step then leaves about d / s of the distance to the optimal value. Narrow
-// rows afford more: as many as take the time of a few passes.
+// The sampled Hessians of a guess (hessian_guess.h): one for each output, or else one for all.
+inline double blocks_of_guess(double columns, double outputs) {
+  constexpr double kMostValues = 1 << 23;
+  return outputs * columns * columns <= kMostValues ? outputs : 1;
+}
+
+// How many of its rows a node puts into each of them. With s rows on all nodes and d columns, a
+// step then leaves about d / s of the distance to the optimal value. Narrow rows afford more: as
+// many as take the time of a few passes.
 inline double sampled_rows(double rows, double columns, double share) {
-  constexpr double kRowsPerColumn = 8, kAffordableColumns = 80;
+  constexpr double kRowsPerColumn = 4, kAffordableColumns = 50;
   return std::max(kRowsPerColumn * columns * share, kAffordableColumns * rows / columns);
 }
 
-// Of making that Hessian, adding it up between close nodes, and factoring it.
+// Of making a guess, adding it up between close nodes, and factoring it.
 inline double guess_seconds(const ProblemSize& size, double outputs, double nodes) {
-  constexpr double kPasses = 3, kSecondsOfEntry = 3e-8;
+  constexpr double kPasses = 2, kSecondsOfEntry = 5e-8, kRounding = 1.4;
   const double d = static_cast<double>(size.dimension) / outputs, entries = d * d / 2;
-  const double rows = static_cast<double>(size.gradient_work) / 2 / d / outputs;
+  const double rows = static_cast<double>(size.gradient_work) / 2 / d / outputs / kRounding;
   double products = static_cast<double>(size.hessian_work) / (outputs * (outputs + 1) / 2);
-  if (!size.sparse) products = std::min(products, sampled_rows(rows, d, 1 / nodes) * entries);
-  return products / kHessianRate + kPasses * pass_seconds(size) + kSecondsOfEntry * entries +
-         cholesky_seconds(d);
+  if (!size.sparse)
+    products = std::min(products, kRounding * sampled_rows(rows, d, 1 / nodes) * entries);
+  return kPasses * pass_seconds(size) +
+         blocks_of_guess(d, outputs) *
+             (products / kHessianRate + kSecondsOfEntry * entries + cholesky_seconds(d));
 }
 
 // Whether L-BFGS may take one for a smooth linear model. A simulation holds those of all nodes.
 inline bool affords_guess(const ProblemSize& size, double outputs, double nodes) {
   constexpr double kMostColumns = 2600, kMostValues = 1 << 27;
   const double d = static_cast<double>(size.dimension) / outputs;
-  return has_costly_passes(size) && d <= kMostColumns && nodes * d * d <= kMostValues;
+  return has_costly_passes(size) && d <= kMostColumns &&
+         nodes * blocks_of_guess(d, outputs) * d * d <= kMostValues;
 }
 
 }  // namespace starling::descent

@@ -6,71 +6,126 @@
 
 namespace starling::descent {
 
-void HessianGuess::keep_in(Fit& fit) {
+HessianGuess::HessianGuess(const Problem& problem, Fit& fit)
+    : problem_(problem),
+      columns_(problem.columns()),
+      blocks_(static_cast<Index>(
+          blocks_of_guess(static_cast<double>(columns_), static_cast<double>(problem.outputs)))) {
   fit.keep("guess.units", units_);
-  fit.keep("guess.matrix", matrix_);
-  if (matrix_.size() > 0 && matrix_.size() == packed_size(units_.size())) find_factor();
+  fit.keep("guess.matrices", matrices_);
+  if (units_.size() == blocks_ * columns_ && matrices_.size() == blocks_ * packed_size(columns_))
+    find_factors();
 }
 
 // The shift covers what the sum has rounded away.
-void HessianGuess::find_factor() {
+void HessianGuess::find_factors() {
   constexpr double kLeastShift = 1e-6, kGrowth = 10;
-  for (double shift = kLeastShift; shift < 1; shift *= kGrowth)
-    if (factor_.emplace(matrix_, units_.size(), shift, shift / 2).rank() == units_.size()) return;
-  factor_.reset();
+  factors_.clear();
+  for (double shift = kLeastShift; std::ssize(factors_) < blocks_;) {
+    const Index size = packed_size(columns_);
+    PivotedCholesky factor(matrices_.segment(std::ssize(factors_) * size, size), columns_, shift,
+                           shift / 2);
+    if (factor.rank() == columns_)
+      factors_.push_back(std::move(factor));
+    else if ((shift *= kGrowth) > 1)
+      return factors_.clear();
+  }
+}
+
+Column HessianGuess::own_blocks(const starling_data& data, const Column& x, bool may_sample,
+                                double share) const {
+  const DataRows rows(data);
+  const auto count = static_cast<double>(rows.count());
+  const SampledHessians hessians(
+      rows, problem_.loss(), problem_.l2, x.data(),
+      may_sample ? sampled_rows(count, static_cast<double>(columns_), share) : count);
+  const Index size = packed_size(columns_);
+  Column blocks(blocks_ * size);
+  for (Index block = 0; block < blocks_; ++block) {
+    const auto square = hessians.of(blocks_ > 1 ? std::optional<std::size_t>(block) : std::nullopt);
+    blocks.segment(block * size, size) =
+        share * packed_from(Eigen::Map<const Column>(square.data(), std::ssize(square)), columns_);
+  }
+  return blocks;
 }
 
 // A level of a table has enough rows to hide each of them, but might have only one in a sample.
 template <class Real>
-Task<bool> HessianGuess::renew(Context<Real>& self, const Problem& problem, const Column& x) {
+Task<bool> HessianGuess::renew(Context<Real>& self, const Column& x) {
   constexpr double kExponentOfUnits = 3;  // of entries up to 1
-  const Index d = problem.columns();
-  const double share = self.share(self.rank());
-  const DataRows rows(self.data());
-  const auto count = static_cast<double>(rows.count());
-  const double wanted =
-      self.cell_limits().has_cells ? count : sampled_rows(count, static_cast<double>(d), share);
-  std::vector<double> square = sampled_hessian(rows, problem.loss(), problem.l2, x.data(), wanted);
-  Summand sum{.values = share * packed_from(Eigen::Map<Column>(square.data(), d * d), d),
-              .exponent = kExponentOfUnits,
-              .per_word = 2};
-  square = std::vector<double>();
-  const Column own = packed_diagonal(sum.values, d);
-  auto adding = sum_wide(self, std::vector<double>(own.begin(), own.end()));
-  const std::vector<double> sums = co_await adding;
-  const Eigen::Map<const Column> diagonal(sums.data(), d);
-  if (!diagonal.allFinite()) co_return false;
-  Column units =
-      diagonal.unaryExpr([](double entry) { return entry > 0 ? 1 / std::sqrt(entry) : 1; });
-  scale_packed(sum.values, units);
+  const Index d = columns_, size = packed_size(d);
+  Summand sum{own_blocks(self.data(), x, !self.cell_limits().has_cells, self.share(self.rank())),
+              kExponentOfUnits, 2};
+  const auto on_diagonal = [&](Index k) { return k / d * size + packed_at(k % d, k % d); };
+  std::vector<double> diagonal;
+  for (Index k = 0; k < blocks_ * d; ++k) diagonal.push_back(sum.values[on_diagonal(k)]);
+  auto adding = sum_wide(self, std::move(diagonal));
+  diagonal = co_await adding;
+  if (!all_finite<double>(diagonal)) co_return false;
+  Column units(blocks_ * d);
+  std::ranges::transform(diagonal, units.begin(),
+                         [](double entry) { return entry > 0 ? 1 / std::sqrt(entry) : 1; });
+  for (Index block = 0; block < blocks_; ++block)
+    scale_packed(sum.values.segment(block * size, size), units.segment(block * d, d));
   const std::vector<Summand*> parts(1, &sum);
   const SumOutcome outcome = co_await exact_sum(self, parts);
   if (!outcome.finite) co_return false;
   units_ = std::move(units);
-  matrix_ = std::move(sum.values);
-  for (Index j = 0; j < d; ++j) matrix_[packed_at(j, j)] = 1;  // also of an empty column
-  find_factor();
+  matrices_ = std::move(sum.values);
+  for (Index k = 0; k < blocks_ * d; ++k) matrices_[on_diagonal(k)] = 1;  // also of an empty column
+  find_factors();
   co_return true;
 }
 
 bool HessianGuess::needs_all_bits() const {
   constexpr double kLeastPivot = 1e-3;
-  return factor_ && factor_->pivot(units_.size() - 1) < kLeastPivot;
+  return std::ranges::any_of(factors_, [&](const PivotedCholesky& factor) {
+    return factor.pivot(columns_ - 1) < kLeastPivot;
+  });
 }
 
-Column HessianGuess::in_units(const Column& v) const {
-  const Index outputs = v.size() / units_.size();
-  return Column::NullaryExpr(v.size(), [&](Index k) { return v[k] * units_[k / outputs]; });
+// Subtracts the mean over the classes of each column, and returns these means.
+Column HessianGuess::take_class_means(Column& v) const {
+  Column means = Column::Zero(columns_);
+  for (Index j = 0; blocks_ > 1 && j < columns_; ++j) {
+    for (Index c = 0; c < blocks_; ++c)
+      means[j] += v[j * blocks_ + c] / static_cast<double>(blocks_);
+    v.segment(j * blocks_, blocks_).array() -= means[j];
+  }
+  return means;
 }
 
+Column HessianGuess::whitened(const Column& v, Index block) const {
+  const Index sides = problem_.outputs / blocks_;
+  const Column in_units = Column::NullaryExpr(columns_ * sides, [&](Index k) {
+    return v[k * blocks_ + block] * units_[block * columns_ + k / sides];
+  });
+  return factors_[static_cast<std::size_t>(block)].whiten(in_units, sides);
+}
+
+// The class means, which a start may have, move by the scaled columns alone.
 void HessianGuess::solve(double factor, Column& v) const {
-  const Index outputs = v.size() / units_.size();
-  v = factor * in_units(factor_->unwhiten(factor_->whiten(in_units(v), outputs), outputs));
+  const Index sides = problem_.outputs / blocks_;
+  const Column means = take_class_means(v);
+  for (Index block = 0; block < blocks_; ++block) {
+    const Column solved =
+        factors_[static_cast<std::size_t>(block)].unwhiten(whitened(v, block), sides);
+    for (Index k = 0; k < solved.size(); ++k)
+      v[k * blocks_ + block] = factor * solved[k] * units_[block * columns_ + k / sides];
+  }
+  take_class_means(v);
+  for (Index k = 0; blocks_ > 1 && k < v.size(); ++k) v[k] += factor * means[k / blocks_];
 }
 
 double HessianGuess::inverse_square(const Column& v) const {
-  const Column white = factor_->whiten(in_units(v), v.size() / units_.size());
-  return inner(white, white);
+  Column apart = v;
+  const Column means = take_class_means(apart);
+  double sum = static_cast<double>(blocks_) * inner(means, means);
+  for (Index block = 0; block < blocks_; ++block) {
+    const Column white = whitened(apart, block);
+    sum += inner(white, white);
+  }
+  return sum;
 }
 
 GuessTimer::GuessTimer(const Problem& problem, const RunParameters& parameters, Fit& fit)
@@ -97,25 +152,27 @@ double GuessTimer::steps_left(const Iterate& here) const {
   return (now - target) / std::max(before - now, kLeastBitsGained) * static_cast<double>(span);
 }
 
-// A guess is renewed when the curvature of the rows has had time to change. The steps between two
-// of them cost more than they do, and ever more.
+// A cheap guess is taken at once. A costly one waits until the rate is known, and a further one
+// until the steps have cost more than the guesses.
 bool GuessTimer::is_due(const Iterate& here, const Direction& next) {
-  constexpr double kLeastSteps = 6, kStepsWithGuess = 15;
+  constexpr double kCheap = 8, kLeastSteps = 6, kShareToWait = 0.25, kStepsWithGuess = 15;
   if (std::isinf(cost_) || (guesses_ > 0 && problem_.quadratic()) ||
       !std::isnormal(next.decrement) || !std::isnormal(here.size))
     return false;
   bits_.conservativeResize(bits_.size() + 1);
   bits_[bits_.size() - 1] = std::ilogb(next.decrement);
-  const double waited = static_cast<double>(bits_.size());
-  if (waited < std::max(kLeastSteps, guesses_ * guesses_ * cost_) ||
-      steps_left(here) < (1 + guesses_) * (cost_ + kStepsWithGuess))
+  const double wait = std::max(kLeastSteps, std::max(guesses_ * guesses_, kShareToWait) * cost_);
+  const bool is_cheap = guesses_ == 0 && cost_ <= kCheap && bits_.size() > 1 &&
+                        next.decrement > std::sqrt(problem_.tolerance) * here.size;
+  if (!is_cheap && (static_cast<double>(bits_.size()) < wait ||
+                    steps_left(here) < (1 + guesses_) * (cost_ + kStepsWithGuess)))
     return false;
   ++guesses_;
   bits_.resize(0);
   return true;
 }
 
-template Task<bool> HessianGuess::renew(Context<float>&, const Problem&, const Column&);
-template Task<bool> HessianGuess::renew(Context<double>&, const Problem&, const Column&);
+template Task<bool> HessianGuess::renew(Context<float>&, const Column&);
+template Task<bool> HessianGuess::renew(Context<double>&, const Column&);
 
 }  // namespace starling::descent

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <optional>
+#include <vector>
 
 #include "consensus/descent/cholesky.h"
 #include "consensus/descent/problem.h"
@@ -8,22 +8,27 @@
 
 namespace starling::descent {
 
-// What L-BFGS begins its inverse Hessian with, once correlated columns have slowed it down: a
-// Hessian from a sample of the rows (objectives/sampled_hessian.h), which all outputs share. Only
-// the speed of a fit depends on it, so it may be rough and old.
+// What L-BFGS begins its inverse Hessian with, once correlated columns have slowed it down: for
+// each output a Hessian from a sample of the rows (objectives/sampled_hessian.h), or one that all
+// share if they are too many. Only the speed of a fit depends on it, so it may be rough and old.
+//
+// The loss of several classes does not curve along their mean, although each block does. So the
+// blocks get only what differs from that mean, and give back only that.
 class HessianGuess {
  public:
-  // From a snapshot, it has its factor again.
-  void keep_in(Fit& fit);
+  // From a snapshot, it has its factors again. The problem must outlive it.
+  HessianGuess(const Problem& problem, Fit& fit);
+  HessianGuess(const HessianGuess&) = delete;
+  HessianGuess& operator=(const HessianGuess&) = delete;
 
-  // Takes the Hessian at x. It stays as it was if the rows have no finite one there.
+  // Takes the Hessians at x. It stays as it was if the rows have no finite ones there.
   //
   // Requires  a linear model other than Cox's, with all its columns.
-  // Cost      two sums: of the diagonal, and of the rest with 32 bits for each entry.
+  // Cost      two sums: of the diagonals, and of the rest with 32 bits for each entry.
   template <class Real>
-  Task<bool> renew(Context<Real>& self, const Problem& problem, const Column& x);
+  Task<bool> renew(Context<Real>& self, const Column& x);
 
-  bool empty() const { return !factor_; }
+  bool empty() const { return factors_.empty(); }
   // Whether it would blow up the errors of a gradient that has only 16 bits.
   bool needs_all_bits() const;
 
@@ -31,11 +36,16 @@ class HessianGuess {
   double inverse_square(const Column& v) const;  // v . guess^-1 v
 
  private:
-  void find_factor();
-  Column in_units(const Column& v) const;
+  Column own_blocks(const starling_data& data, const Column& x, bool may_sample,
+                    double share) const;
+  void find_factors();
+  Column take_class_means(Column& v) const;
+  Column whitened(const Column& v, Index block) const;
 
-  Column units_, matrix_;  // packed, with a diagonal of 1 in these units of the columns
-  std::optional<PivotedCholesky> factor_;
+  const Problem& problem_;
+  const Index columns_, blocks_;
+  Column units_, matrices_;  // block by block; packed, with a diagonal of 1 in these units
+  std::vector<PivotedCholesky> factors_;
 };
 
 // Decides when a further HessianGuess pays, by the steps that the fit has left at its present rate.

@@ -13,15 +13,20 @@ LbfgsFit<Real>::LbfgsFit(Context<Real>& self, Fit& shared, Problem problem)
       stop(f.problem(), shared, Order::gradient),
       self_(self),
       data_(self.data()),
+      guess_(f.problem(), shared),
       timer_(f.problem(), self.parameters(), shared) {
   here.keep_in(shared);
-  guess_.keep_in(shared);
   pairs.use_guess(guess_);
 }
 
 template <class Real>
 Task<bool> LbfgsFit<Real>::begin(Column x) {
   ColumnScales scales = co_await f.column_scales();
+  co_return co_await begin(std::move(x), std::move(scales));
+}
+
+template <class Real>
+Task<bool> LbfgsFit<Real>::begin(Column x, ColumnScales scales) {
   pairs.set_scales(std::move(scales));
   here = co_await f.start(std::move(x), Order::gradient, f.problem().has_short_messages);
   pairs.find_direction(here, next);
@@ -59,7 +64,7 @@ Task<bool> LbfgsFit<Real>::step() {
 
 template <class Real>
 Task<bool> LbfgsFit<Real>::renew_guess() {
-  auto renewing = guess_.renew(self_, f.problem(), here.x);
+  auto renewing = guess_.renew(self_, here.x);
   const bool is_new = co_await renewing;
   if (!is_new) co_return false;
   pairs.trust_guess();

@@ -18,6 +18,7 @@ struct LbfgsFit {
   LbfgsFit(Context<Real>& self, Fit& shared, Problem problem);
 
   Task<bool> begin(Column x);
+  Task<bool> begin(Column x, ColumnScales scales);     // of a model with an intercept
   void resume() { pairs.find_direction(here, next); }  // instead of begin(), after a restore
   Task<bool> step();
   Task<bool> use_all_bits();  // for the gradient of `here`, and all later ones

@@ -14,10 +14,15 @@ namespace {
 Column column_means(const Problem& problem, const starling_data& data, bool squares) {
   const DataRows rows(data);
   Column sums = Column::Zero(static_cast<Index>(rows.columns()));
-  for (std::uint64_t row = 0; row < rows.count(); ++row)
-    rows.for_each(row, [&](std::uint64_t j, double a) {
-      sums[static_cast<Index>(j)] += squares ? a * a : a;
-    });
+  const auto add = [&](std::uint64_t j, double a) {
+    sums[static_cast<Index>(j)] += squares ? a * a : a;
+  };
+  constexpr std::uint64_t kAhead = 32;  // entries; the columns of a wide model lie far apart
+  for (std::uint64_t k = 0, entries = rows.sparse() ? rows.stored() : 0; k < entries; ++k) {
+    __builtin_prefetch(&sums[data.column[std::min(k + kAhead, entries - 1)]]);
+    add(data.column[k], data.value[k]);
+  }
+  for (std::uint64_t row = 0; !rows.sparse() && row < rows.count(); ++row) rows.for_each(row, add);
   return Column::NullaryExpr(problem.columns(), [&](Index j) {
     return sums[problem.column_of(j * problem.outputs)] / static_cast<double>(rows.count());
   });

@@ -13,7 +13,7 @@ namespace {
 
 constexpr Index kLeastColumnsForSets = 2048;
 // The gradient norm of a set falls by these factors before a check: a new set, and a confirmed one.
-constexpr double kFallOfNewSet = 0.1, kFallOfKnownSet = 0.01;
+constexpr double kFallOfNewSet = 0.1, kFallOfKnownSet = 0.001;
 
 }  // namespace
 
@@ -25,6 +25,7 @@ WorkingSetFit<Real>::WorkingSetFit(Context<Real>& self)
   if (!has_sets_) return;
   all_.keep_in(fit_, "all.");
   fit_.keep("working_set", set_);
+  fit_.keep("all.means", means_);
   fit_.keep("next_check", next_check_);
   fit_.keep("last_norm", last_norm_);
 }
@@ -33,6 +34,15 @@ template <class Real>
 Problem WorkingSetFit<Real>::problem_of_set() const {
   if (set_.size() == 0) return whole_;
   return {self_.parameters(), self_.data(), whole_.full_dimension, whole_.precision, set_};
+}
+
+template <class Real>
+ColumnScales WorkingSetFit<Real>::scales_of_set(const Problem& part) const {
+  Column figures = Column::Zero(means_.size() > 0 ? part.columns() : 0);
+  for (Index j = 0, own = 0; j < means_.size(); ++j)
+    if (whole_.column_of(j * whole_.outputs) == part.column_of(own * part.outputs))
+      figures[own++] = means_[j];
+  return ColumnScales::of(part, figures);
 }
 
 // For each column: its steepest way down from 0, as a multiple of l1. Above 1, it wants to move.
@@ -97,8 +107,10 @@ Task<bool> WorkingSetFit<Real>::begin_set(const Iterate& point, bool keeps_set) 
   next_check_ = kFallOfNewSet * last_norm_;
   whole_.widen(point.x, model);
   part_.emplace(self_, fit_, problem_of_set()).go_on();
-  Column start = part_->f.problem().narrowed(model);
-  co_await part_->begin(std::move(start));
+  const Problem& part = part_->f.problem();
+  auto beginning = whole_.intercept ? part_->begin(part.narrowed(model), scales_of_set(part))
+                                    : part_->begin(part.narrowed(model));
+  co_await beginning;
   co_return true;
 }
 
@@ -112,7 +124,8 @@ Task<bool> WorkingSetFit<Real>::begin() {
   }
   Column start = whole_.narrowed(model);
   if (has_sets_) {
-    if (!whole_.intercept) co_await all_.column_scales();  // for the units of its sums
+    ColumnScales scales = co_await all_.column_scales();  // it also sets the units of its sums
+    means_ = std::move(scales.means);
     const Iterate point = co_await all_.start(std::move(start), Order::gradient);
     co_await begin_set(point, false);
   } else {

@@ -26,6 +26,7 @@ class WorkingSetFit {
 
  private:
   Problem problem_of_set() const;
+  ColumnScales scales_of_set(const Problem& part) const;
   std::vector<double> urges_at(const Iterate& point) const;
   bool has_all_that_move(const Iterate& point) const;
   Column choose(const Iterate& point, bool keeps_set) const;
@@ -39,6 +40,7 @@ class WorkingSetFit {
   const Problem& whole_ = all_.problem();
   const bool has_sets_;
   Column set_;             // the columns of the data, ascending; empty: those of whole_
+  Column means_;           // of all columns, as in ColumnScales
   double next_check_ = 0;  // at this gradient norm of the set
   double last_norm_ = 0;   // of all columns
   std::optional<LbfgsFit<Real>> part_;

@@ -14,6 +14,8 @@ inline constexpr std::size_t kRowBlock = 8;
 // The length of a stored row in `gram`: a multiple of every tile.
 constexpr std::size_t gram_stride(std::size_t columns) { return (columns + 7) / 8 * 8; }
 
+inline constexpr std::size_t kGramScratch = 264;  // values that `gram` needs for each row
+
 // The sums of RowBlockKernels::limbs for one column. With q = h + m + l, which are multiples of
 // 2^42, 2^21 and 1, they are those of  h + m,  l,  h h,  h m,  2 h l + m m,  m l  and  l l.
 inline constexpr std::size_t kLimbSums = 7;
@@ -48,7 +50,7 @@ struct RowBlockKernels {
   // H[j][k] += sum_r A[r][j] (weights[r] A[r][k]) for k <= j, over any number of rows. It also
   // changes some entries above the diagonal.
   //
-  // Shapes    A: count x columns; scratch: count x 8; H: columns x gram_stride(columns).
+  // Shapes    A: count x columns; scratch: count x kGramScratch; H: columns x gram_stride(columns).
   void (*gram)(const double* a, std::size_t count, std::size_t columns, const double* weights,
                double* scratch, double* h);
 

@@ -14,6 +14,10 @@ struct Vector {
   using Type __attribute__((vector_size(8 * kLanes))) = double;
   using Narrow __attribute__((vector_size(4 * kLanes))) = float;
 };
+template <>
+struct Vector<1> {  // g++ would keep a vector with one lane in memory
+  using Type = double;
+};
 template <std::size_t kLanes>
 using Lanes = typename Vector<kLanes>::Type;
 
@@ -37,9 +41,13 @@ Lanes<kWidth> at(const double* p) {
 }
 template <std::size_t kWidth>
 Lanes<kWidth> at(const float* p) {
-  typename Vector<kWidth>::Narrow lanes;
-  std::memcpy(&lanes, p, sizeof lanes);
-  return __builtin_convertvector(lanes, Lanes<kWidth>);
+  if constexpr (kWidth == 1) {
+    return *p;
+  } else {
+    typename Vector<kWidth>::Narrow lanes;
+    std::memcpy(&lanes, p, sizeof lanes);
+    return __builtin_convertvector(lanes, Lanes<kWidth>);
+  }
 }
 // Entries of a row from k on. Only those in float32 still have their mean.
 template <std::size_t kWidth>
@@ -77,7 +85,7 @@ void dot_rows(const Stored* const* rows, std::size_t columns, const double* mean
     double sum[kDotLanes];
     for (std::size_t l = 0; l < kDotLanes; ++l) sum[l] = lane[r][l / kLanes][l % kLanes];
     for (std::size_t rest = k, l = 0; rest < columns; ++rest, ++l)
-      sum[l] += centered<1>(rows[r], mean, rest)[0] * x[rest];
+      sum[l] += centered<1>(rows[r], mean, rest) * x[rest];
     out[r] = ((sum[0] + sum[1]) + (sum[2] + sum[3])) + ((sum[4] + sum[5]) + (sum[6] + sum[7]));
   }
 }
@@ -114,7 +122,7 @@ void add_rows(const Stored* const* rows, std::size_t columns, const double* mean
     store<kLanes>(y + k, sum);
   }
   for (; k < columns; ++k)
-    for (std::size_t r = 0; r < kRows; ++r) y[k] += factor[r] * centered<1>(own[r], mean, k)[0];
+    for (std::size_t r = 0; r < kRows; ++r) y[k] += factor[r] * centered<1>(own[r], mean, k);
 }
 
 template <class Stored>
@@ -167,10 +175,12 @@ template <std::size_t kRows, std::size_t kWidth>
 void outer_strip(const double* const* rows, std::size_t columns, const double* slopes,
                  std::size_t classes, double* g) {
   Lanes<kWidth> slope[kRows];
-  for (std::size_t r = 0; r < kRows; ++r) slope[r] = at<kWidth>(slopes + r * classes);
+  const double* own[kRows];  // which no store can change
+  for (std::size_t r = 0; r < kRows; ++r)
+    own[r] = rows[r], slope[r] = at<kWidth>(slopes + r * classes);
   for (std::size_t j = 0; j < columns; ++j) {
     Lanes<kWidth> sum = at<kWidth>(g + j * classes);
-    for (std::size_t r = 0; r < kRows; ++r) sum += rows[r][j] * slope[r];
+    for (std::size_t r = 0; r < kRows; ++r) sum += own[r][j] * slope[r];
     store<kWidth>(g + j * classes, sum);
   }
 }
@@ -204,15 +214,32 @@ void entry_outer(const std::uint32_t* column, const double* value, std::size_t s
   });
 }
 
-// A tile of H stays in the registers while all rows pass.
+// A tile of H stays in the registers while all rows pass. Both factors are first copied into strips
+// of kTileColumns, and the weighted ones for a panel of H that keeps them in the L2 cache.
 constexpr std::size_t kTileColumns = 8, kTileRows = kLanes;
+constexpr std::size_t kPanelColumns = kGramScratch - kTileColumns;
+
+// weights  null: 1
+void copy_strip(const double* a, std::size_t count, std::size_t columns, std::size_t first,
+                const double* weights, double* strip) {
+  for (std::size_t r = 0; r < count; ++r, strip += kTileColumns) {
+    const double *const from = a + r * columns + first, weight = weights ? weights[r] : 1;
+    if (first + kTileColumns <= columns)
+      for (std::size_t l = 0; l < kTileColumns; l += kLanes)
+        store<kLanes>(strip + l, weight * at<kLanes>(from + l));
+    else
+      for (std::size_t l = 0; l < kTileColumns; ++l)
+        strip[l] = first + l < columns ? weight * from[l] : 0;
+  }
+}
 
 template <std::size_t kRows>
-void gram_tile(const double* a, std::size_t count, std::size_t columns, const double* strip,
-               double* h, std::size_t stride) {
+void gram_tile(const double* a, std::size_t count, const double* strip, double* h,
+               std::size_t stride) {
   constexpr std::size_t kVectors = kTileColumns / kLanes;
+  for (std::size_t j = 0; j < kRows; ++j) __builtin_prefetch(h + j * stride + kTileColumns - 1);
   Lanes<kLanes> sum[kRows][kVectors] = {};
-  for (std::size_t r = 0; r < count; ++r, a += columns, strip += kTileColumns)
+  for (std::size_t r = 0; r < count; ++r, a += kTileColumns, strip += kTileColumns)
     for (std::size_t j = 0; j < kRows; ++j)
       for (std::size_t v = 0; v < kVectors; ++v) sum[j][v] += a[j] * at<kLanes>(strip + v * kLanes);
   for (std::size_t j = 0; j < kRows; ++j)
@@ -224,20 +251,20 @@ void gram_tile(const double* a, std::size_t count, std::size_t columns, const do
 void gram(const double* a, std::size_t count, std::size_t columns, const double* weights,
           double* scratch, double* h) {
   const std::size_t stride = (columns + kTileColumns - 1) / kTileColumns * kTileColumns;
-  for (std::size_t k = 0; k < columns; k += kTileColumns) {
-    for (std::size_t r = 0; r < count; ++r) {
-      const double* const from = a + r * columns + k;
-      double* const to = scratch + r * kTileColumns;
-      if (k + kTileColumns <= columns)
-        for (std::size_t l = 0; l < kTileColumns; l += kLanes)
-          store<kLanes>(to + l, weights[r] * at<kLanes>(from + l));
-      else
-        for (std::size_t l = 0; l < kTileColumns; ++l)
-          to[l] = k + l < columns ? weights[r] * from[l] : 0;
+  double* const plain = scratch + count * kPanelColumns;
+  for (std::size_t panel = 0; panel < columns; panel += kPanelColumns) {
+    const std::size_t end = columns - panel < kPanelColumns ? columns : panel + kPanelColumns;
+    for (std::size_t k = panel; k < end; k += kTileColumns)
+      copy_strip(a, count, columns, k, weights, scratch + (k - panel) * count);
+    for (std::size_t first = panel; first < columns; first += kTileColumns) {
+      copy_strip(a, count, columns, first, nullptr, plain);
+      const std::size_t rows = columns - first < kTileColumns ? columns - first : kTileColumns;
+      for (std::size_t k = panel; k < end && k <= first; k += kTileColumns)
+        in_blocks<kTileRows>(rows, [&]<std::size_t kRows>(std::size_t j) {
+          gram_tile<kRows>(plain + j, count, scratch + (k - panel) * count,
+                           h + (first + j) * stride + k, stride);
+        });
     }
-    in_blocks<kTileRows>(columns - k, [&]<std::size_t kRows>(std::size_t j) {
-      gram_tile<kRows>(a + k + j, count, columns, scratch, h + (k + j) * stride + k, stride);
-    });
   }
 }
 

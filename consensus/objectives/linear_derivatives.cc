@@ -34,7 +34,7 @@ class RowPass {
         sums_(columns_, outputs_, wanted.hessian != nullptr),
         scores_(kBlock * outputs_),
         second_(kBlock * pairs_),
-        strip_(kBlock * gram_stride(1)),
+        strip_(wanted.hessian && !by_entries_ ? kBlock * kGramScratch : 0),
         dense_(by_entries_ || stays_narrow_ || is_in_place() ? 0 : block_ * columns_),
         in_basis_(wanted.basis ? kBlock * columns_ : 0) {
     if (stays_narrow_ || (by_entries_ && rows.data().shift))

@@ -64,7 +64,7 @@ OuterProducts::OuterProducts(std::size_t size)
     : size_(size),
       vectors_(kBlock * size),
       weights_(kBlock),
-      strip_(kBlock * gram_stride(1)),
+      strip_(kBlock * kGramScratch),
       sum_(size * gram_stride(size)) {}
 
 void OuterProducts::add(double weight, const double* v) {

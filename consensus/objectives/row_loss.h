@@ -68,8 +68,10 @@ STARLING_HOST_DEVICE inline SplitLoss loss_derivatives(RowLoss loss, double labe
     return {*z * *z / 2, 0};
   }
   if (loss == RowLoss::poisson) {
-    const double mean = std::exp(*z), excess = label > 0 ? *z - std::log(label) : 0;
-    *z = label > 0 ? label * std::expm1(excess) : mean;
+    constexpr double kCancels = 0.05;  // a smaller excess; other branches would be mispredicted
+    const double mean = std::exp(*z);
+    const double excess = *z - std::log(label + static_cast<double>(label == 0));
+    *z = std::fabs(excess) < kCancels && label > 0 ? label * std::expm1(excess) : mean - label;
     if (second) *second = mean;
     return {*z - label * excess, 0};
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <ranges>
 
 #include "node/cli/error.h"
 #include "node/data/classes.h"
@@ -44,28 +45,66 @@ void replace_values(Dataset& data, Array<double> values, std::uint64_t columns) 
   data.seal();
 }
 
-// Numbers are stored even if they are 0, so offset and weight are the last entries of each row.
-void encode_sparse(Dataset& data, const std::vector<Encoding>& encodings, std::uint64_t width) {
-  Dataset rows(data.store());
-  const auto add = [&](std::uint64_t column, double value) {
-    rows.column.push_back(static_cast<std::uint32_t>(column));
-    rows.value.push_back(value);
-  };
-  rows.row_begin.push_back(0);
-  for (std::uint64_t row = 0; row < data.rows(); ++row) {
-    for (std::size_t k = 0, first = 0; k < encodings.size(); ++k) {
-      const Variable& variable = data.form.variables[k];
-      const double value = data.value[row * data.columns + encodings[k].source];
-      if (!variable.has_levels() || std::isnan(value))
-        for (std::uint64_t j = 0; j < variable.encoded_columns(); ++j) add(first + j, value);
-      else if (const auto position = encodings[k].positions[static_cast<std::size_t>(value)])
-        add(first + position - 1, 1);
-      first += variable.encoded_columns();
+// The entries of one row of a table that becomes sparse. Numbers are stored even if they are 0, so
+// offset and weight are the last entries of each row.
+class SparseEncoder {
+ public:
+  SparseEncoder(const std::vector<Variable>& variables, const std::vector<Encoding>& encodings) {
+    std::uint32_t first = 0;
+    for (const auto& [variable, encoding] : std::views::zip(variables, encodings)) {
+      const auto width = static_cast<std::uint32_t>(variable.encoded_columns());
+      terms_.push_back({encoding.source, first, width,
+                        variable.has_levels() ? encoding.positions.data() : nullptr});
+      first += width;
     }
+  }
+
+  // Returns their number. It may write one more, because a branch on each level would be a guess.
+  std::size_t write(const double* row, std::uint32_t* column, double* value) const {
+    std::size_t count = 0;
+    for (const auto& [source, first, width, positions] : terms_) {
+      if (positions && !std::isnan(row[source])) {
+        const std::size_t position = positions[static_cast<std::uint32_t>(row[source])];
+        column[count] = first + static_cast<std::uint32_t>(position) - 1;
+        value[count] = 1;
+        count += position > 0;
+        continue;
+      }
+      for (std::uint32_t j = 0; j < width; ++j, ++count) {
+        column[count] = first + j;
+        value[count] = row[source];
+      }
+    }
+    return count;
+  }
+
+ private:
+  struct Term {
+    std::size_t source;
+    std::uint32_t first, width;
+    const std::size_t* positions;  // null: a number, or a category without any level here
+  };
+  std::vector<Term> terms_;
+};
+
+void encode_sparse(Dataset& data, const std::vector<Encoding>& encodings, std::uint64_t width) {
+  constexpr std::size_t kCachedEntries = 2048;
+  const SparseEncoder encoder(data.form.variables, encodings);
+  Dataset rows(data.store());
+  std::vector<std::uint32_t> column(kCachedEntries + width + 1);
+  std::vector<double> value(column.size());
+  std::uint64_t* const row_begin = rows.row_begin.extend(data.rows() + 1);
+  row_begin[0] = 0;
+  for (std::uint64_t row = 0; row < data.rows();) {
+    std::size_t count = 0;
+    for (; row < data.rows() && count < kCachedEntries;
+         row_begin[++row] = rows.value.size() + count)
+      count += encoder.write(&data.value[row * data.columns], &column[count], &value[count]);
+    rows.column.append(column.data(), count);
+    rows.value.append(value.data(), count);
     if (rows.value.size() > data.store().max_values())
       throw ConfigError(counted(data.rows(), "row") + " with missing levels are " +
                         too_many(data.store()));
-    rows.row_begin.push_back(rows.value.size());
   }
   data.columns = width;
   data.row_begin = std::move(rows.row_begin);

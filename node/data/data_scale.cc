@@ -86,10 +86,8 @@ bool rescale_sparse(const Dataset& from, Dataset& data) {
   std::uint64_t added = data.rows() * (centered.size() + from.intercept);
   if (!centered.empty())
     for (const std::uint32_t j : data.column) added -= is_centered[j];
-  for (; added > 0; --added) {
-    data.column.push_back(0);
-    data.value.push_back(0);
-  }
+  data.column.extend(added);
+  data.value.extend(added);
   const auto row_begin = data.row_begin.writable();
   const auto column = data.column.writable();
   const auto value = data.value.writable();
@@ -105,8 +103,11 @@ bool rescale_sparse(const Dataset& from, Dataset& data) {
     const std::uint64_t first = row_begin[row];
     std::uint64_t k = std::exchange(row_begin[row + 1], to);
     const auto put_plain_from = [&](std::uint64_t least) {
-      for (; k > first && column[k - 1] >= least; --k)
+      constexpr std::uint64_t kAhead = 32;  // entries; the columns of a wide set lie far apart
+      for (; k > first && column[k - 1] >= least; --k) {
+        __builtin_prefetch(deviation + column[k - std::min(k, kAhead)]);
         put(column[k - 1], value[k - 1] / deviation[column[k - 1]]);
+      }
     };
     if (from.intercept) put(static_cast<std::uint32_t>(data.columns), 1);
     for (auto j = centered.rbegin(); j != centered.rend(); ++j) {
@@ -151,8 +152,9 @@ bool centering_loses_digits(const Dataset& from, const Dataset& data) {
   constexpr double kLastDigits = 1e-9;
   const std::uint64_t half = data.rows() / 2, pairs = std::min(half, kMostPairs);
   for (std::uint64_t j = 0; j < data.columns; ++j) {
+    if (from.mean[j] == 0) continue;
     std::uint64_t different = 0, close = 0;
-    for (std::uint64_t k = 0; k < pairs && from.mean[j] != 0; ++k) {
+    for (std::uint64_t k = 0; k < pairs; ++k) {
       const std::uint64_t row = k * half / pairs;
       const double a = value_at(data, row, j), b = value_at(data, row + half, j);
       different += a != b;
@@ -229,9 +231,13 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
   const bool standardize = rule == "standardize", dense = data.dense();
   const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
-  if (!intercept) data.widen();
+  // Narrow rows round differently. A small set gains little by them, and keeps the bits of its text.
+  constexpr std::uint64_t kLeastNarrowValues = 1 << 20;  // on all hosts together
+  if (!intercept ||
+      (!data.narrow.empty() && of_all_columns.present.at(0) * data.columns < kLeastNarrowValues))
+    data.widen();
   split_row_terms(data, of_all_columns.mean);
-  Statistics statistics = of_all_columns;
+  Statistics statistics{of_all_columns.mean, of_all_columns.deviation};
   if (!statistics.mean.empty()) statistics.mean.resize(data.columns);
   if (data.fills_missing) fill_missing(data, statistics);
   const bool centers = intercept || standardize;
@@ -256,6 +262,7 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
   }
   if (intercept) {
     data.intercept = true;
+    data.penalty.reserve(data.columns + 1);
     for (const double t : data.deviation)
       data.penalty.push_back(standardize ? 1 : unit / t * (unit / t));
     data.penalty.push_back(0);

@@ -5,6 +5,7 @@
 #include <bit>
 #include <cmath>
 #include <limits>
+#include <ranges>
 
 #include "consensus/kernels/row_blocks.h"
 #include "consensus/kernels/team.h"
@@ -90,6 +91,12 @@ template <class Ahead, class Visit>
 void visit_entries(const Dataset& data, std::size_t begin, std::size_t end, Ahead ahead,
                    Visit visit) {
   constexpr std::size_t kAhead = 24, kPiece = 4096;
+  if (constexpr std::size_t kCachedColumns = 4096;
+      end - begin == data.columns && end <= kCachedColumns) {
+    for (const auto [column, value] : std::views::zip(data.column, data.value))
+      visit(column, value);
+    return;
+  }
   std::uint32_t own[kPiece];  // positions in the piece
   for (std::size_t first = 0; first < data.column.size(); first += kPiece) {
     const double* const value = data.value.data() + first;

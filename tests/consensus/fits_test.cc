@@ -262,10 +262,10 @@ TEST(LinearDerivatives, AreThoseOfTheGradient) {
 }
 
 TEST(GramKernel, HasTheBitsOfThePlainLoopOnEveryInstructionSet) {
-  for (const std::size_t d : {1, 7, 8, 9, 30}) {
+  for (const std::size_t d : {1, 7, 8, 9, 30, 256, 531}) {
     const std::vector<double> a = random_point(11 * d, 2), weights = random_point(11, 1);
     for (const RowBlockKernels& kernels : row_block_kernels()) {
-      std::vector<double> scratch(11 * 8), h(d * gram_stride(d));
+      std::vector<double> scratch(11 * kGramScratch), h(d * gram_stride(d));
       kernels.gram(a.data(), 11, d, weights.data(), scratch.data(), h.data());
       for (std::size_t j = 0; j < d; ++j)
         for (std::size_t k = 0; k <= j; ++k) {

@@ -35,6 +35,9 @@ struct SampleRows {
             nullptr,
             nullptr,
             nullptr,
+            nullptr,
+            nullptr,
+            nullptr,
             nullptr};
   }
 };

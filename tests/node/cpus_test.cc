@@ -145,6 +145,34 @@ unsigned threads_with(const std::vector<std::string>& hosts, std::vector<std::st
   return threads;
 }
 
+TEST(Cores, AreDividedOnlyAmongNodesThatMayUseThem) {
+  EXPECT_EQ(share_of_cores(4, {}, 4, {.own_cpus = 3, .all = 3}), 4U);
+  EXPECT_EQ(share_of_cores(8, {}, 4, {.own_cpus = 2, .all = 3}), 4U) << "two on each socket";
+  EXPECT_EQ(share_of_cores(8, {}, 4, {.all = 3}), 2U) << "all inherit one mask";
+  EXPECT_EQ(share_of_cores(8, {}, 4, {}), 2U) << "the others have not started";
+  EXPECT_EQ(share_of_cores(8, {}, 2, {.own_cpus = 5, .all = 6}), 4U) << "beside another run";
+  EXPECT_EQ(share_of_cores(64, 4, 4, {.own_cgroup = 3, .all = 3}), 4U);
+  EXPECT_EQ(share_of_cores(64, 4, 4, {.all = 3}), 1U);
+}
+
+TEST(Cores, OfOtherNodesAreInTheirStatus) {
+  const std::filesystem::path root = ::testing::TempDir() + "proc-" + std::to_string(getpid());
+  const auto add = [&](const char* id, const char* name, const char* mask, const char* cgroup) {
+    std::filesystem::create_directories(root / "proc" / id);
+    std::ofstream(root / "proc" / id / "comm") << name << '\n';
+    std::ofstream(root / "proc" / id / "status") << "Pid:\t1\nCpus_allowed:\t" << mask << '\n';
+    std::ofstream(root / "proc" / id / "cgroup") << cgroup << '\n';
+  };
+  add("10", "starling-node", "00,0000000f", "0::/a");
+  add("11", "starling-node", "0f,000000f0", "0::/a");
+  add("12", "starling-node", "00,00000018", "0::/b");
+  add("13", "bash", "f0,00000000", "0::/c");
+  std::filesystem::create_directory_symlink("10", root / "proc/self");
+  const Neighbors found = neighbors_of_process(root);
+  std::filesystem::remove_all(root);
+  EXPECT_EQ(std::tuple(found.all, found.own_cpus, found.own_cgroup), std::tuple(2U, 1U, 1U));
+}
+
 TEST(Cores, AreDividedAmongTheNodesOfAHost) {
   const cpu_set_t cpus = allowed();
   const unsigned all =

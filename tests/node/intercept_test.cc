@@ -118,6 +118,30 @@ TEST(Intercept, SparseRowsStaySparseAndGrowByLessThanTwice) {
   EXPECT_NE(data.mean[0], 0);
 }
 
+// Sparse rows add one value at a time, and dense ones use vector instructions.
+TEST(Intercept, DenseRowsHaveTheSumsOfSparseOnes) {
+  constexpr std::uint32_t kWidth = 13, kMany = 4100;
+  RandomStream draw(5, Purpose::test);
+  for (const bool is_narrow : {false, true}) {
+    Dataset dense, sparse;
+    dense.columns = sparse.columns = kWidth;
+    for (std::uint64_t k = 0; k < std::uint64_t{kMany} * kWidth; ++k) {
+      const auto j = static_cast<std::uint32_t>(k % kWidth);
+      const double drawn = j < 3 ? (j - 1.0) * (2 - 0x1p-23)  // 0, and the largest of both signs
+                                 : std::ldexp(draw.normal(), -static_cast<int>(draw.below(6 * j)));
+      const double value = is_narrow ? static_cast<float>(drawn) : drawn;
+      if (j == 0) dense.row_begin.push_back(k);
+      is_narrow ? dense.narrow.push_back(static_cast<float>(value)) : dense.value.push_back(value);
+      sparse.column.push_back(j);
+      sparse.value.push_back(value);
+    }
+    dense.row_begin.push_back(sparse.value.size());
+    sparse.row_begin = dense.row_begin;
+    ASSERT_EQ(exponents_of(dense), exponents_of(sparse));
+    EXPECT_EQ(sums_of(dense, exponents_of(dense)), sums_of(sparse, exponents_of(dense)));
+  }
+}
+
 // Each host scales its own rows by the statistics of all rows.
 TEST(Intercept, HostsWithTheirOwnRowsGetTheBitsOfTheWholeSet) {
   for (const bool sparse : {false, true})

@@ -261,10 +261,43 @@ class Parquet(Formats):
         for spans in pd.to_timedelta(range(90), "s"), pd.period_range("2020", periods=90, freq="D"):
             self.assertIn("spans of time", self.refusal(saved(TABLE.assign(c=spans).to_parquet)))
 
-    def test_a_column_of_lists_must_be_left_out(self):
-        content = saved(TABLE.assign(tags=[[1, 2]] * 90).to_parquet)
-        self.assertIn('"tags" has lists', self.refusal(content, label="y"))
-        self.assertEqual(self.fit(content, label="y", ignore="tags"), self.fit(CSV))
+    def test_other_lists_must_be_left_out(self):
+        for tags in [["a", "b"]] * 90, [[1, 2]] * 89 + [[1]]:
+            content = saved(TABLE.assign(tags=tags).to_parquet)
+            self.assertIn('"tags" has lists', self.refusal(content, label="y"))
+            self.assertEqual(self.fit(content, label="y", ignore="tags"), self.fit(CSV))
+
+    def test_equally_long_lists_of_numbers_are_columns(self):
+        import pyarrow as pa
+        import pyarrow.parquet as pq
+        right, lists = self.fit(CSV), [row[1:4] for row in X]
+        for kind in pa.list_(pa.float64()), pa.large_list(pa.float64()), pa.list_(pa.float64(), 3):
+            table = pa.table({"a": X[:, 0], "v": pa.array(lists, kind), "e": X[:, 4], "y": Y})
+            content = saved(lambda file: pq.write_table(table, file, row_group_size=25))
+            self.assertEqual(self.fit(content), right)
+        self.assertEqual(self.fit(content, columns="a, v, e", label=4), right)
+        self.assertEqual(self.fit(content, ignore=2), self.fit(CSV, ignore="b, c, d"))
+        self.assertEqual(self.fit(content, ignore="v[1]"), self.fit(CSV, ignore="c"))
+        last = saved(lambda file: pq.write_table(table.select(["a", "y", "v"]), file))
+        self.assertIn("cannot be the label", self.refusal(last))
+        lists[70] = None
+        gap = saved(lambda file: pq.write_table(table.set_column(1, "v", pa.array(lists)), file))
+        self.assertEqual(self.fit(gap, missing="drop"),
+                         self.fit(TABLE.drop(70).to_csv(index=False).encode()))
+
+    def test_the_rules_hold_in_the_last_row_of_a_long_table(self):
+        count = 150_000
+        table = pd.DataFrame({"a": RANDOM.random(count), "n": RANDOM.integers(9, size=count),
+                              "g": RANDOM.choice(["u", " v", None], count),
+                              "w": RANDOM.random(count), "y": RANDOM.random(count)})
+        keys = {"weights": "w", "missing": "drop", "categorical": "n", "partition": "contiguous"}
+        self.assertEqual(self.fit(saved(table.to_parquet), **keys),
+                         self.fit(table.to_csv(index=False).encode(), **keys))
+        numbers = table[["a", "w", "y"]].copy()
+        numbers.loc[count] = numbers.sum()
+        self.assertIn("sums of the other rows", self.refusal(saved(numbers.to_parquet)))
+        numbers.loc[count] = np.inf, 0, 0
+        self.assertIn(f":{count + 2}:", self.refusal(saved(numbers.to_parquet)))
 
     def test_damaged_files(self):
         whole = bytearray(saved(TABLE.to_parquet, write_page_checksum=True))

@@ -124,10 +124,13 @@ class WithoutTorch(Runs):
         self.assertEqual(row["rows"], "270 x 13, sparse")
 
     def test_large(self):
-        rows = self.table("large", "--quick", "--problems", "npy", "l1")
-        self.assertEqual(sum("4 nodes, own files" in row["command"] for row in rows), 2)
+        rows = self.table("large", "--quick", "--problems", "dense", "ridge", "lasso", "sparse")
+        self.assertEqual(len(rows), 4)
         for row in rows:
             self.assertLessEqual(abs(float(row["gap"])), 1e-6, row)
+
+    def test_choice(self):
+        self.assertEqual(len(self.table("choice", "--shapes", 2)), 2)
 
     def test_cores(self):
         self.assertEqual(len(self.table("cores", "--quick")), 7)

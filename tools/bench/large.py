@@ -67,7 +67,8 @@ class Result:
 
 def measure(name: str, output: Any, *command: Any) -> Result:
     seconds, peak = json.loads(output_of([
-        "env", f"STARLING_PYTHON={sys.executable}",  # as after pip install
+        "env", "--unset=PYTHONDONTWRITEBYTECODE",  # both as after pip install
+        f"STARLING_PYTHON={sys.executable}",
         sys.executable, "-Sc", MEASURE, output, *command]))
     return Result(name, seconds, peak=peak, to_target=seconds)
 

@@ -31,7 +31,8 @@ constexpr const char* kUsage =
   design      a graph for measured links beside the standard graphs; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
-  large       large fits from the file to the model, beside LIBLINEAR and scikit-learn
+  large       large fits from the file to the model, beside the fastest peer on equal cores
+  choice      the automatic choice beside newton and lbfgs, on drawn shapes
   cores       gradients on one core and on all, beside NumPy and SciPy
   survival    a Cox model on two processes beside R's coxph    [--rscript FILE]
   study       fits in one starling.Site beside runs of starling node; needs root
@@ -57,7 +58,7 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
 const char* python_of(const std::string& command) {
   for (const char* name : {"rounds", "fit", "large", "cores", "neighbors", "headline", "study",
-                           "survival", "planned", "contacts"})
+                           "survival", "planned", "contacts", "choice"})
     if (command == name) return "/usr/bin/python3";
   return "python3";
 }

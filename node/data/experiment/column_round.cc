@@ -6,6 +6,7 @@
 #include <array>
 #include <bit>
 #include <cstring>
+#include <utility>
 
 #include "node/cli/invariant.h"
 
@@ -22,27 +23,48 @@ std::uint64_t name_in_round(std::uint64_t id, std::string_view what) {
   return XXH3_64bits_withSeed(what.data(), what.size(), id);
 }
 
-// A column without any value has no sums that travel. The first one has, so that no block is empty.
-bool has_sums(std::span<const std::int16_t> exponents, std::size_t column) {
-  return column == 0 || exponents[column] != kNoValue;
-}
+// Hashed text leaves most columns without a value on any host. They have no sums, and so the others
+// are numbered anew. The first one stays, so that no block is empty.
+class SummedColumns {
+ public:
+  SummedColumns(const Dataset& rows, std::vector<std::int16_t> all) : exponents_(std::move(all)) {
+    if (rows.dense() || !rows.form.variables.empty()) return;
+    for (std::uint32_t j = 0; j < exponents_.size(); ++j)
+      if (j == 0 || exponents_[j] != kNoValue) {
+        exponents_[columns_.size()] = exponents_[j];
+        columns_.push_back(j);
+      }
+    exponents_.resize(columns_.size());
+  }
 
-void drop_empty_columns(Words& words, std::span<const std::int16_t> exponents) {
-  std::size_t kept = 0;
-  for (std::size_t k = 0; k < words.size(); ++k)
-    if (k >= kSumWords * exponents.size() || has_sums(exponents, k / kSumWords))
-      words[kept++] = words[k];
-  words.resize(kept);
-}
+  std::span<const std::int16_t> exponents() const { return exponents_; }
 
-void restore_empty_columns(Words& words, std::span<const std::int16_t> exponents) {
-  std::size_t kept = words.size(), empty = 0;
-  for (std::size_t j = 0; j < exponents.size(); ++j) empty += !has_sums(exponents, j);
-  words.resize(kept + kSumWords * empty);
-  for (std::size_t k = words.size(); k-- > 0;)
-    words[k] =
-        k >= kSumWords * exponents.size() || has_sums(exponents, k / kSumWords) ? words[--kept] : 0;
-}
+  // An entry of a column without a value is 0, and goes to the first column.
+  Dataset of(Dataset rows) const {
+    if (columns_.empty() || columns_.size() == rows.columns) return rows;
+    std::vector<std::uint32_t> places(rows.columns);
+    for (std::uint32_t place = 0; const std::uint32_t j : columns_) places[j] = place++;
+    const Array<std::uint32_t> old = std::exchange(rows.column, Array<std::uint32_t>(rows.store()));
+    std::ranges::transform(old, rows.column.extend(old.size()),
+                           [&](std::uint32_t j) { return places[j]; });
+    rows.columns = columns_.size();
+    return rows;
+  }
+
+  Statistics widened(Statistics statistics, std::uint64_t columns) const {
+    if (columns_.empty()) return statistics;
+    for (auto* const values : {&statistics.mean, &statistics.deviation}) {
+      std::vector<double> wide(columns);
+      for (std::size_t k = 0; k < columns_.size(); ++k) wide[columns_[k]] = (*values)[k];
+      *values = std::move(wide);
+    }
+    return statistics;  // only a table has missing values, and needs Statistics::present
+  }
+
+ private:
+  std::vector<std::int16_t> exponents_;
+  std::vector<std::uint32_t> columns_;  // empty: all
+};
 
 }  // namespace
 
@@ -117,13 +139,13 @@ Words ColumnRound::words_of(const Dataset& rows) const {
     std::memcpy(words.data(), exponents.data(), std::span(exponents).size_bytes());
     return words;
   }
-  const std::vector<std::int16_t> exponents = unpacked();
-  Words words = sums_of(rows, exponents);
+  const SummedColumns summed(rows, unpacked());
+  const std::span exponents = summed.exponents();
+  Words words = sums_of(summed.of(rows), exponents);
   if (rows_.census) {
     const Words census = rows_.census(rows, statistics_of(words, exponents, rows.rows()));
     words.insert(words.end(), census.begin(), census.end());
   }
-  drop_empty_columns(words, exponents);
   if (rows_.mask) rows_.mask(words);
   return words;
 }
@@ -155,11 +177,12 @@ Words ColumnRound::conclusion(Words combined, std::span<const NodeId> members) c
       combine(more, combined.data());
     });
   if (!adds_sums()) return combined;
-  const std::vector<std::int16_t> exponents = unpacked();
-  restore_empty_columns(combined, exponents);
+  const SummedColumns summed(rows_.own, unpacked());
+  const std::span exponents = summed.exponents();
   const bool with_missing = rows_.own.fills_missing;
-  const auto sums = std::span(combined).first((kSumWords + with_missing) * rows_.own.columns);
-  const Statistics statistics = statistics_of(sums, exponents, rows_.all);
+  const auto sums = std::span(combined).first((kSumWords + with_missing) * exponents.size());
+  const Statistics statistics =
+      summed.widened(statistics_of(sums, exponents, rows_.all), rows_.own.columns);
   const Words census(combined.begin() + std::ssize(sums), combined.end());
   combined = Words();
   return ColumnTotals::words_for(statistics, with_missing, census);

@@ -1,5 +1,7 @@
 #include "node/data/experiment/model_tensors.h"
 
+#include <algorithm>
+#include <functional>
 #include <nlohmann/json.hpp>
 
 #include "consensus/objectives/network_objective.h"
@@ -58,9 +60,10 @@ void for_each_value(const TensorInX& place, Visit visit) {
   std::vector<std::uint64_t> index(place.shape.size(), 0);
   std::uint64_t size = 1, at = place.begin;
   for (const std::uint64_t side : place.shape) size *= side;
-  for (std::uint64_t k = 0; k < size; ++k) {
-    visit(k, at);
-    for (std::size_t d = index.size(); d-- > 0;) {
+  const std::uint64_t line = place.shape.back(), stride = place.strides.back();
+  for (std::uint64_t k = 0; k < size; k += line) {
+    for (std::uint64_t j = 0; j < line; ++j) visit(k + j, at + j * stride);
+    for (std::size_t d = index.size() - 1; d-- > 0;) {
       at += place.strides[d];
       if (++index[d] < place.shape[d]) break;
       at -= index[d] * place.strides[d];
@@ -99,6 +102,7 @@ std::string with_statistics_in_x(const std::string& settings) {
 
 ModelTensor read_tensor(const TensorInX& place, const std::vector<double>& x) {
   ModelTensor tensor{place.name, place.shape, {}};
+  tensor.values.reserve(std::ranges::fold_left(place.shape, 1UZ, std::multiplies()));
   for_each_value(place, [&](std::uint64_t, std::uint64_t at) { tensor.values.push_back(x[at]); });
   return tensor;
 }

@@ -1,7 +1,5 @@
 #include "node/data/loaders/column_reader.h"
 
-#include <xxhash.h>
-
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -143,23 +141,6 @@ double ColumnReader::as_row_term(std::string_view field, double number) const {
   return std::log(number);
 }
 
-std::size_t ColumnReader::HashOfText::operator()(std::string_view text) const {
-  return XXH3_64bits(text.data(), text.size());
-}
-
-std::string_view ColumnReader::text_of_level(const Fields& fields) const {
-  if (variable_.role == Variable::Role::site) return table_.options.site;
-  return fields[variable_.field];
-}
-
-// A missing code never becomes a level, so it is never known.
-bool ColumnReader::is_known_level(const Fields& fields) {
-  if (positions_.empty()) return false;
-  const auto found = positions_.find(text_of_level(fields));
-  known_ = found == positions_.end() ? nullptr : &found->second;
-  return known_ != nullptr;
-}
-
 double ColumnReader::add_level(const Fields& fields) {
   const std::string_view field = text_of_level(fields);
   auto& levels = variable_.levels;
@@ -177,12 +158,12 @@ double ColumnReader::add_level(const Fields& fields) {
   } else if (position == levels.size()) {
     levels.push_back(name);
   } else {
-    for (const auto& [other, place] : positions_)
+    for (const auto& [other, place] : positions_.entries())
       if (place == position && !(is_plain_whole(other) && is_plain_whole(field)))
         refuse(field, "has the same value as " + in_quotes(to_utf8(other)) +
                           ": write them alike, or put a letter in front if they are two codes");
   }
-  positions_.emplace(field, position);
+  positions_.add(field, position);
   return static_cast<double>(position);
 }
 

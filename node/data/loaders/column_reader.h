@@ -3,10 +3,10 @@
 #include <cmath>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "node/data/loaders/numbers.h"
+#include "node/data/loaders/spellings.h"
 #include "node/data/loaders/table_layout.h"
 
 namespace starling::data {
@@ -70,12 +70,15 @@ class ColumnReader {
   }
 
  private:
-  struct HashOfText {
-    using is_transparent = void;
-    std::size_t operator()(std::string_view text) const;
-  };
-  std::string_view text_of_level(const Fields& fields) const;
-  bool is_known_level(const Fields& fields);
+  std::string_view text_of_level(const Fields& fields) const {
+    if (variable_.role == Variable::Role::site) return table_.options.site;
+    return fields[variable_.field];
+  }
+  // A missing code never becomes a level, so it is never known.
+  bool is_known_level(const Fields& fields) {
+    known_ = positions_.find(text_of_level(fields));
+    return known_ != nullptr;
+  }
   double add_level(const Fields& fields);
   void look_at_sample();
   double read_any(const Fields& fields);
@@ -87,10 +90,9 @@ class ColumnReader {
   Variable& variable_;
   const MissingCodes codes_;
   bool decided_, saw_none_ = false;
-  bool plain_ = false;  // a number with a point needs no further check
-  // Of each spelling of a level, and of the one that read() has just seen.
-  std::unordered_map<std::string, std::size_t, HashOfText, std::equal_to<>> positions_;
-  const std::size_t* known_ = nullptr;
+  bool plain_ = false;                  // a number with a point needs no further check
+  Spellings positions_;                 // of the levels
+  const std::size_t* known_ = nullptr;  // of the one that read() has just seen
 };
 
 }  // namespace starling::data

@@ -27,6 +27,12 @@ class LinesAhead {
     const Slot& slot = slots_[source.line_number() - first_];
     return slot.valid ? &slot.parsed : nullptr;
   }
+  // That of a later line, whose memory another core may still have in its cache. It may be null.
+  const Parsed* upcoming(const Source& source) const {
+    constexpr std::size_t kAhead = 6;
+    const std::size_t k = source.line_number() - first_ + kAhead;
+    return k < lines_.size() ? &slots_[k].parsed : nullptr;
+  }
   void forget() { lines_.clear(); }  // before the next source
 
  private:

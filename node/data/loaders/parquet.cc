@@ -25,16 +25,31 @@
 namespace starling::data {
 namespace {
 
-// pyarrow would import pandas, which takes as long as all the rest.
+// pyarrow would import pandas and NumPy, which take longer than it does. Its versions before 18
+// need NumPy, so the script then starts again.
 constexpr const char* kScript = R"(
 import sys
 sys.path = [folder for folder in sys.path if folder not in ("", ".")]
-sys.modules["pandas"] = None
 import itertools, json, os, signal, struct
+
+SPARED = sys.argv[1:] or ["pandas", "numpy"]
+
+class Spare:
+    def find_spec(name, *_):
+        if name in SPARED:
+            raise ImportError(name)
+
+sys.meta_path.insert(0, Spare)
 signal.signal(signal.SIGINT, signal.SIG_IGN)
 os.environ["OPENBLAS_NUM_THREADS"] = "1"
 requests, out = open(0, "rb", closefd=False), open(0, "wb", closefd=False)
 NAN, VALUES = float("nan"), 2**19
+
+try:
+    import pyarrow
+except ImportError:
+    if "numpy" in SPARED:
+        os.execv(sys.executable, [*sys.orig_argv, "pandas"])
 
 class Refusal(Exception):
     pass

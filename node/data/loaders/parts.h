@@ -85,7 +85,7 @@ class Parts {
   // If there is one, a reader hands it the values that it has, before it adds to a full block. The
   // result of the reader then has only the last values, but all labels.
   std::function<void(Dataset)> sink;
-  static constexpr std::size_t kBlockValues = 1 << 19;
+  static constexpr std::size_t kBlockValues = 1 << 17;
   bool is_full(const Dataset& data) const {
     return sink && data.value.size() + data.row_begin.size() >= kBlockValues;
   }

@@ -67,6 +67,13 @@ void split_plain(std::string_view line, char separator, Fields& fields) {
     for (std::string_view& field : fields) field = trimmed(field);
 }
 
+// The processor itself foresees the rest of a long line.
+void prefetch_start(std::span<const std::byte> bytes) {
+  constexpr std::size_t kLineBytes = 64, kMostBytes = 512;
+  for (std::size_t at = 0; at < std::min(bytes.size(), kMostBytes); at += kLineBytes)
+    __builtin_prefetch(&bytes[at]);
+}
+
 // How a separator splits the first lines.
 struct Trial {
   std::vector<Record> records;
@@ -307,7 +314,7 @@ bool Records::take_parsed(std::string_view line, Fields& fields) {
     split_plain(text, separator_, to.fields);
     to.numbers.resize(to.fields.size());
     for (double* number = to.numbers.data(); std::string_view field : to.fields) {
-      if (!take_number(field, *number) || !field.empty())
+      if (field.empty() || field[0] > '9' || !take_number(field, *number) || !field.empty())
         *number = std::numeric_limits<double>::quiet_NaN();
       ++number;
     }
@@ -315,6 +322,10 @@ bool Records::take_parsed(std::string_view line, Fields& fields) {
   };
   const Parsed* const parsed = ahead_.find(*source_, line, *choice_, parse);
   if (!parsed) return false;
+  if (const Parsed* const later = ahead_.upcoming(*source_)) {
+    prefetch_start(std::as_bytes(std::span(later->fields)));
+    prefetch_start(std::as_bytes(std::span(later->numbers)));
+  }
   fields = parsed->fields;
   numbers_ = parsed->numbers;
   return true;

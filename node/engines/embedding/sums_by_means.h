@@ -23,8 +23,11 @@ class SumsByMeans {
   static MixPlan plan(NodeId members) {
     MixPlan plan;
     plan.omega = {0};
-    plan.sum = std::make_shared<const SumRoute>(
-        SumRoute{.kind = SumRoute::Kind::schedule, .nodes = members, .weight = {}, .omega = {}});
+    plan.sum = std::make_shared<const SumRoute>(SumRoute{.kind = SumRoute::Kind::schedule,
+                                                         .nodes = members,
+                                                         .weight = {},
+                                                         .omega = {},
+                                                         .trees = {}});
     return plan;
   }
 

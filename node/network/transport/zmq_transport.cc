@@ -544,9 +544,9 @@ bool tune_malloc() {
 #if defined(__GLIBC__)
   constexpr int kMiB = 1 << 20;
   // No short-circuit: a refused setting must not prevent the others.
-  const int accepted = mallopt(M_MMAP_THRESHOLD, 32 * kMiB) +
+  const int accepted = mallopt(M_MMAP_THRESHOLD, 32 * kMiB) + mallopt(M_MMAP_MAX, 0) +
                        mallopt(M_TRIM_THRESHOLD, 1024 * kMiB) + mallopt(M_TOP_PAD, 16 * kMiB);
-  return accepted == 3;
+  return accepted == 4;
 #else
   return false;
 #endif

@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 
+#include "consensus/kernels/team.h"
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
 #include "node/data/doubts.h"
@@ -11,6 +12,7 @@
 #include "node/data/experiment/node_rows.h"
 #include "node/data/experiment/own_rows.h"
 #include "node/data/experiment/trained_model.h"
+#include "node/data/loaders/loaders.h"
 #include "node/files/earlier_model.h"
 #include "node/files/ending.h"
 #include "node/files/result_file.h"
@@ -125,6 +127,7 @@ struct Run final : NodeEvents {
     log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
              place.state.listed().size(), parameters.algorithm.kind,
              why.empty() ? "" : " (auto: " + why + ")");
+    if (experiment.team) log.info("computing on {}", counted(Team::size(), "thread"));
     if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
     if (const int named = process.config.shared.mixing.steps;
         named > 0 && !parameters.mix.sum && parameters.mix.steps() > named)

@@ -34,14 +34,18 @@ std::filesystem::path folder_of_member(const Process& process, NodeId node) {
 }
 
 // Adds the digest of its x in the file.
+//
+// is_changed  receives whether the result differs from that x
 std::vector<double> final_model(const Process& process, const Experiment& experiment, NodeId node,
-                                const Objective& objective, ShareSums& sums) {
+                                const Objective& objective, ShareSums& sums,
+                                bool* is_changed = nullptr) {
   const std::string path = folder_of_member(process, node) / "model.safetensors";
   auto x = read_values(path, "x");
   if (x.size() != objective.dimension())
     throw RunError("the model of node " + std::to_string(node) + " has another size");
   sums.digests.push_back(short_digest(std::as_bytes(std::span(x))));
-  undo_rounding(path, process.config, experiment.data, x);
+  const bool was_rounded = undo_rounding(path, process.config, experiment.data, x);
+  if (is_changed) *is_changed = was_rounded;
   return x;
 }
 
@@ -112,8 +116,9 @@ void write_evaluation(const Process& process, const Experiment& experiment, Node
   if (own.precision() != STARLING_FLOAT64) wide.emplace(in_float64(config, experiment, self, own));
   Objective& objective = wide ? *wide : own;
   const bool are_equal = sums.masses.empty(), is_first = self == members.front();
+  bool is_changed = false;
   const std::vector<double> mean =
-      are_equal ? final_model(process, experiment, self, objective, sums)
+      are_equal ? final_model(process, experiment, self, objective, sums, &is_changed)
                 : compare_models(process, experiment, members, objective, sums);
   std::vector<double> gradient(mean.size()), start;
   sums.at_mean = objective.gradient<double>(mean.data(), gradient.data());
@@ -136,8 +141,9 @@ void write_evaluation(const Process& process, const Experiment& experiment, Node
   if (is_first && config.shared.objective.nonsmooth())
     vectors = {gradient, start, {data.penalty, data.penalty ? data.columns : 0}};
   const std::string own_file = process.folder->file("model.safetensors");
-  std::vector<double> x = read_values(own_file, "x");
-  if (undo_rounding(own_file, config, experiment.data, x)) vectors.x = x;
+  std::vector<double> x = are_equal ? std::vector<double>() : read_values(own_file, "x");
+  if (is_changed) vectors.x = mean;
+  if (!are_equal && undo_rounding(own_file, config, experiment.data, x)) vectors.x = x;
   write_share_sums(process.folder->file(kShareSumsFile), std::move(sums), vectors);
 }
 

@@ -18,18 +18,18 @@ namespace {
 // The rows of each level or class.
 class Tally {
  public:
-  // Of every `stride`-th value from `first`.
-  Tally(const std::vector<std::string>& names, const Array<double>& values, std::size_t first,
-        std::size_t stride)
+  Tally(const std::vector<std::string>& names, const Array<double>& values)
       : names_(names), counts_(names.size()) {
-    for (std::size_t k = first; k < values.size() && !names.empty(); k += stride) {
-      if (std::isnan(values[k])) continue;
-      ++counts_[static_cast<std::size_t>(values[k])];
-      ++rows_;
-    }
+    if (!names.empty())
+      for (const double value : values) add(value);
   }
-
   Tally(const std::vector<std::string>& names, std::uint64_t rows) : names_(names), rows_(rows) {}
+
+  void add(double position) {
+    if (std::isnan(position)) return;
+    ++counts_[static_cast<std::size_t>(position)];
+    ++rows_;
+  }
 
   bool all_single() const { return rows_ > 0 && names_.size() == rows_; }
   bool mostly_single() const {
@@ -77,6 +77,20 @@ std::vector<FewValues> values_of(const Dataset& data) {
   return columns;
 }
 
+// Of each variable, in one pass over the rows.
+std::vector<Tally> tallies_of(const Dataset& data) {
+  std::vector<Tally> tallies;
+  std::vector<std::size_t> categories;
+  for (const Variable& variable : data.form.variables) {
+    if (!variable.levels.empty()) categories.push_back(tallies.size());
+    tallies.emplace_back(variable.levels, Array<double>());
+  }
+  for (std::size_t first = 0; !categories.empty() && first < data.value.size();
+       first += data.columns)
+    for (const std::size_t j : categories) tallies[j].add(data.value[first + j]);
+  return tallies;
+}
+
 class SmallCells {
  public:
   // least_measured  values in a column with gaps
@@ -84,6 +98,7 @@ class SmallCells {
       : least_(least) {
     add_label(data);
     const std::vector<FewValues> columns = values_of(data);
+    const std::vector<Tally> tallies = tallies_of(data);
     for (std::size_t j = 0; j < data.columns; ++j) {
       const Variable* const variable =
           data.form.variables.empty() ? nullptr : &data.form.variables[j];
@@ -91,7 +106,7 @@ class SmallCells {
       if (const std::uint64_t measured = columns[j].rows(); measured < data.rows())
         add_count(measured, "measured value", least_measured);
       if (variable && variable->has_levels())
-        add_levels(variable->levels, Tally(variable->levels, data.value, j, data.columns));
+        add_levels(variable->levels, tallies[j]);
       else if (!variable || variable->is_term())
         add_two_values(columns[j]);
     }
@@ -130,7 +145,7 @@ class SmallCells {
       add_count(static_cast<std::uint64_t>(events), "success", least_);
       add_count(static_cast<std::uint64_t>(trials - events), "failure", least_);
     } else if (!data.class_names.empty()) {
-      add_levels(data.class_names, Tally(data.class_names, data.label, 0, 1));
+      add_levels(data.class_names, Tally(data.class_names, data.label));
     } else {
       add_two_values(values);
       if (data.label_kind == Dataset::Label::count && events < static_cast<double>(least_))
@@ -167,15 +182,15 @@ void refuse_identifiers(const Dataset& data, const std::string& file, bool trust
   for (std::size_t j = 0; j < data.form.variables.size(); ++j) {
     const Variable& variable = data.form.variables[j];
     if (variable.role != Variable::Role::category) continue;
-    std::uint64_t rows = 0;
-    for (std::size_t k = j; k < data.value.size(); k += data.columns)
-      rows += !std::isnan(data.value[k]);
+    std::uint64_t rows = data.value.size() / data.columns;
+    for (std::size_t k = j; data.fills_missing && k < data.value.size(); k += data.columns)
+      rows -= std::isnan(data.value[k]);
     refuse_identifier(data.form, variable, rows, file, trusts_declared, ignored);
   }
 }
 
 void refuse_identifier_as_label(const Dataset& data, std::uint32_t node) {
-  const Tally tally(data.class_names, data.label, 0, 1);
+  const Tally tally(data.class_names, data.label);
   // A small host can have few rows of each digit.
   const bool numbered = std::ranges::all_of(data.class_names, [](const std::string& name) {
     double number = 0;

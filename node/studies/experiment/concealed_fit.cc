@@ -177,10 +177,12 @@ std::vector<double> round_scaling(const Study& study, Model& model, std::vector<
                         deviation ? deviation->values : std::vector<double>()};
   };
   const InputScaling exact = scaling();
-  for (ModelTensor& tensor : model.tensors)
-    for (std::size_t j = 0; j < tensor.values.size() && tensor.name.starts_with("training."); ++j) {
+  for (ModelTensor& tensor : model.tensors) {
+    const bool is_fill = tensor.name == "training.fill";
+    const std::size_t count = tensor.name.starts_with("training.") ? tensor.values.size() : 0;
+    for (std::size_t j = 0; j < count; ++j) {
       double& value = tensor.values[j];
-      if (value == 0 || (tensor.name == "training.fill" && is_blurred(study, j, value))) continue;
+      if (value == 0 || (is_fill && is_blurred(study, j, value))) continue;
       const double size = exact.deviation.empty() ? std::abs(value) : exact.deviation[j];
       const auto rows = static_cast<double>(
           study.all ? std::min(study.all->statistics.present.at(j), model.rows) : model.rows);
@@ -188,6 +190,7 @@ std::vector<double> round_scaling(const Study& study, Model& model, std::vector<
           std::ldexp(1.0, std::ilogb(size * std::min(kDeviationsPerStep / rows, 1.0)));
       value = std::round(value / step) * step + 0.0;  // never -0
     }
+  }
   // Only a dense first layer can make up for the change.
   const bool is_network = model.objective == "mlp";
   if (x.empty() || exact.mean.empty() || !(is_network || model.find("coefficients"))) return {};
