@@ -20,9 +20,10 @@ namespace {
 //            Hessian (hessian_guess.h), and working sets (working_set_fit.h).
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
+  auto& x = self.state("x");
   auto finding = find_used_columns(self, self.fresh());
   co_await finding;
-  WorkingSetFit<Real> fit(self);
+  WorkingSetFit<Real> fit(self, x);
   co_await fit.begin();
   while (co_await self.next_step()) co_await fit.step();
 }

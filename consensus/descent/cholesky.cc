@@ -56,51 +56,6 @@ PivotedCholesky::Solution PivotedCholesky::solve(const Column& b) const {
   return solution;
 }
 
-// Both take several rows of L at a time, so that all sides read L only once.
-Column PivotedCholesky::whiten(const Column& b, Index sides) const {
-  constexpr auto kRows = static_cast<Index>(kRowBlock);
-  Column y(b.size());
-  for (Index first = 0; first < rank_; first += kRows) {
-    const Index count = std::min(kRows, rank_ - first);
-    const double* rows[kRows];
-    for (Index r = 0; r < count; ++r) rows[r] = row(first + r);
-    const auto [some, known] = std::pair<std::size_t, std::size_t>(count, first);
-    if (sides == 1)
-      row_blocks().dots(rows, some, known, y.data(), &y[first]);
-    else
-      row_blocks().scores(rows, some, known, y.data(), static_cast<std::size_t>(sides),
-                          &y[first * sides]);
-    for (Index k = first; k < first + count; ++k)
-      for (Index c = 0; c < sides; ++c) {
-        double rest = b[order_[k] * sides + c] - y[k * sides + c];
-        for (Index j = first; j < k; ++j) rest -= row(k)[j] * y[j * sides + c];
-        y[k * sides + c] = rest / row(k)[k];
-      }
-  }
-  return y;
-}
-
-Column PivotedCholesky::unwhiten(Column y, Index sides) const {
-  if (sides == 1) return substitute_back(std::move(y));
-  constexpr auto kRows = static_cast<Index>(kRowBlock);
-  Column x(y.size());
-  for (Index end = rank_; end > 0; end -= kRows) {
-    const Index first = std::max<Index>(end - kRows, 0);
-    const double* rows[kRows];
-    for (Index k = end; k-- > first;) {
-      rows[k - first] = row(k);
-      for (Index c = 0; c < sides; ++c) {
-        const double found = x[order_[k] * sides + c] = y[k * sides + c] / row(k)[k];
-        for (Index j = first; j < k; ++j) y[j * sides + c] -= row(k)[j] * found;
-        y[k * sides + c] = -found;
-      }
-    }
-    row_blocks().outer(rows, static_cast<std::size_t>(end - first), static_cast<std::size_t>(first),
-                       &y[first * sides], static_cast<std::size_t>(sides), y.data());
-  }
-  return x;
-}
-
 std::vector<Column> PivotedCholesky::null_space() const {
   std::vector<Column> vectors;
   for (Index k = rank_; k < order_.size(); ++k) {

@@ -25,13 +25,6 @@ class PivotedCholesky {
   };
   Solution solve(const Column& b) const;
 
-  // R^T B and R Y for the R of inverse_root(). Their product solves A + shift I for all sides.
-  //
-  // Shapes    B, Y: d x sides, row by row.
-  // Requires  a full rank.
-  Column whiten(const Column& b, Index sides) const;
-  Column unwhiten(Column y, Index sides) const;
-
   // d - rank vectors n with A n = 0, up to the pivots that were left out.
   std::vector<Column> null_space() const;
   // Column k < rank of R = P L^-T, for which R^T (A + shift I) R = I.

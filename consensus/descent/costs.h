@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cmath>
 
 #include "consensus/program/run_parameters.h"
 
@@ -22,39 +23,59 @@ inline double cholesky_seconds(double d) { return d * d * d / 6 / kCholeskyRate;
 // Whether a pass takes a millisecond or more.
 inline bool has_costly_passes(const ProblemSize& size) { return size.gradient_work >= 1 << 22; }
 
-// The sampled Hessians of a guess (hessian_guess.h): one for each output, or else one for all.
-inline double blocks_of_guess(double columns, double outputs) {
-  constexpr double kMostValues = 1 << 23;
-  return outputs * columns * columns <= kMostValues ? outputs : 1;
-}
+// A guess of the Hessian of a smooth linear model (hessian_guess.h), for each of its outputs.
+class GuessPlan {
+ public:
+  // A wide, dense model first tries a low rank, which costs a few passes. A simulation holds the
+  // guesses of all nodes.
+  GuessPlan(const ProblemSize& size, double outputs, double nodes, bool is_first)
+      : size_(size),
+        outputs_(outputs),
+        nodes_(nodes),
+        d_(static_cast<double>(size.dimension) / outputs) {
+    constexpr double kMostValues = 1 << 23, kMostOfAllNodes = 1 << 27;
+    constexpr double kLeastRank = 32, kMostRank = 192, kLeastColumnsPerRank = 2.5;
+    if (!has_costly_passes(size)) return;
+    const double fitting =
+        std::floor(std::min(kMostValues, kMostOfAllNodes / nodes) / outputs / d_);
+    const double low = std::min({fitting, kMostRank, std::floor(d_ / kLeastColumnsPerRank)});
+    const bool begins_low = is_first && low == kMostRank && !size.sparse;
+    if (fitting >= d_ && !begins_low)
+      rank_ = d_;
+    else if (low >= kLeastRank && !size.sparse)
+      rank_ = low;
+  }
 
-// How many of its rows a node puts into each of them. With s rows on all nodes and d columns, a
-// step then leaves about d / s of the distance to the optimal value. Narrow rows afford more: as
-// many as take the time of a few passes.
-inline double sampled_rows(double rows, double columns, double share) {
-  constexpr double kRowsPerColumn = 4, kAffordableColumns = 50;
-  return std::max(kRowsPerColumn * columns * share, kAffordableColumns * rows / columns);
-}
+  double rank() const { return rank_; }  // 0: there is no guess
+  bool is_whole() const { return rank_ == d_; }
 
-// Of making a guess, adding it up between close nodes, and factoring it.
-inline double guess_seconds(const ProblemSize& size, double outputs, double nodes) {
-  constexpr double kPasses = 2, kSecondsOfEntry = 5e-8, kRounding = 1.4;
-  const double d = static_cast<double>(size.dimension) / outputs, entries = d * d / 2;
-  const double rows = static_cast<double>(size.gradient_work) / 2 / d / outputs / kRounding;
-  double products = static_cast<double>(size.hessian_work) / (outputs * (outputs + 1) / 2);
-  if (!size.sparse)
-    products = std::min(products, kRounding * sampled_rows(rows, d, 1 / nodes) * entries);
-  return kPasses * pass_seconds(size) +
-         blocks_of_guess(d, outputs) *
-             (products / kHessianRate + kSecondsOfEntry * entries + cholesky_seconds(d));
-}
+  // How many of its rows a node puts into each sample. With s rows on all nodes, a step then leaves
+  // about d / s of the distance to the optimal value. Many rows afford more: as many as take the
+  // time of a few passes.
+  double sampled_rows(double rows, double share) const {
+    constexpr double kRowsPerColumn = 4, kRowsPerProbe = 16, kAffordableRank = 50,
+                     kAffordableProbes = 12;
+    return is_whole() ? std::max(kRowsPerColumn * d_ * share, kAffordableRank * rows / d_)
+                      : std::max(kRowsPerProbe * rank_ * share, kAffordableProbes * rows / rank_);
+  }
 
-// Whether L-BFGS may take one for a smooth linear model. A simulation holds those of all nodes.
-inline bool affords_guess(const ProblemSize& size, double outputs, double nodes) {
-  constexpr double kMostColumns = 2600, kMostValues = 1 << 27;
-  const double d = static_cast<double>(size.dimension) / outputs;
-  return has_costly_passes(size) && d <= kMostColumns &&
-         nodes * blocks_of_guess(d, outputs) * d * d <= kMostValues;
-}
+  // Of making it, adding it up between close nodes, and factoring it.
+  double seconds() const {
+    constexpr double kPasses = 2, kSecondsOfEntry = 5e-8, kRounding = 1.4;
+    const double rows = static_cast<double>(size_.gradient_work) / 2 / d_ / outputs_ / kRounding;
+    const double entries = is_whole() ? d_ * d_ / 2 : d_ * rank_;
+    const double of_all = static_cast<double>(size_.hessian_work) / (outputs_ * (outputs_ + 1) / 2);
+    const double products =
+        size_.sparse ? of_all
+                     : kRounding * std::min(sampled_rows(rows, 1 / nodes_), rows) * entries;
+    const double factoring = is_whole() ? cholesky_seconds(d_) : entries * rank_ / kCholeskyRate;
+    return kPasses * pass_seconds(size_) +
+           outputs_ * (products / kHessianRate + kSecondsOfEntry * entries + factoring);
+  }
+
+ private:
+  ProblemSize size_;
+  double outputs_, nodes_, d_, rank_ = 0;
+};
 
 }  // namespace starling::descent

@@ -112,7 +112,9 @@ bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
       y = here.gradient.segment(first, count) - y;
       return inner(s, y);
     });
-    y_square = has_guess() ? guess_->inverse_square(pair.y) : scales_.inverse_square(pair.y);
+    Column solved = has_guess() ? pair.y : Column();
+    if (has_guess()) guess_->solve(1, solved);
+    y_square = has_guess() ? inner(pair.y, solved) : scales_.inverse_square(pair.y);
   }
   if (!std::isnormal(pair.product) || pair.product < 0) return false;
   factor_ = pair.product / y_square;

@@ -13,7 +13,7 @@ LbfgsFit<Real>::LbfgsFit(Context<Real>& self, Fit& shared, Problem problem)
       stop(f.problem(), shared, Order::gradient),
       self_(self),
       data_(self.data()),
-      guess_(f.problem(), shared),
+      guess_(f.problem(), data_, shared),
       timer_(f.problem(), self.parameters(), shared) {
   here.keep_in(shared);
   pairs.use_guess(guess_);
@@ -57,14 +57,15 @@ Task<bool> LbfgsFit<Real>::step() {
     stop.judge(here, next);
     look_for_proof(moved);
   }
-  if (moved && fit.verdict == Fit::Verdict::running && timer_.is_due(here, next))
-    co_await renew_guess();
+  if (moved && fit.verdict == Fit::Verdict::running) co_await renew_guess_if_due();
   co_return moved;
 }
 
 template <class Real>
-Task<bool> LbfgsFit<Real>::renew_guess() {
-  auto renewing = guess_.renew(self_, here.x);
+Task<bool> LbfgsFit<Real>::renew_guess_if_due() {
+  auto plan = timer_.due_guess(here, next);
+  if (!plan) co_return false;
+  auto renewing = guess_.renew(self_, *plan, pairs.scales(), here.x);
   const bool is_new = co_await renewing;
   if (!is_new) co_return false;
   pairs.trust_guess();

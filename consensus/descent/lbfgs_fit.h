@@ -35,7 +35,7 @@ struct LbfgsFit {
  private:
   bool is_short() const { return here.sent.size() > 0; }
   void look_for_proof(bool has_moved);
-  Task<bool> renew_guess();
+  Task<bool> renew_guess_if_due();
 
   Context<Real>& self_;
   const starling_data data_;

@@ -18,8 +18,9 @@ constexpr double kFallOfNewSet = 0.1, kFallOfKnownSet = 0.001;
 }  // namespace
 
 template <class Real>
-WorkingSetFit<Real>::WorkingSetFit(Context<Real>& self)
+WorkingSetFit<Real>::WorkingSetFit(Context<Real>& self, Vector<Real>& model)
     : self_(self),
+      model_(model),
       has_sets_(self.parameters().nonsmooth.l1 > 0 && may_leave_columns_out(self.parameters()) &&
                 whole_.columns() >= kLeastColumnsForSets) {
   if (!has_sets_) return;
@@ -101,28 +102,26 @@ Column WorkingSetFit<Real>::choose(const Iterate& point, bool keeps_set) const {
 
 template <class Real>
 Task<bool> WorkingSetFit<Real>::begin_set(const Iterate& point, bool keeps_set) {
-  auto& model = self_.state("x");
   set_ = choose(point, keeps_set);
   last_norm_ = length_of(whole_.subgradient(point.x, point.gradient));
   next_check_ = kFallOfNewSet * last_norm_;
-  whole_.widen(point.x, model);
+  whole_.widen(point.x, model_);
   part_.emplace(self_, fit_, problem_of_set()).go_on();
   const Problem& part = part_->f.problem();
-  auto beginning = whole_.intercept ? part_->begin(part.narrowed(model), scales_of_set(part))
-                                    : part_->begin(part.narrowed(model));
+  auto beginning = whole_.intercept ? part_->begin(part.narrowed(model_), scales_of_set(part))
+                                    : part_->begin(part.narrowed(model_));
   co_await beginning;
   co_return true;
 }
 
 template <class Real>
 Task<bool> WorkingSetFit<Real>::begin() {
-  auto& model = self_.state("x");
   if (!self_.fresh()) {
     part_.emplace(self_, fit_, problem_of_set()).resume();
-    part_->f.problem().widen(part_->here.x, model);
+    part_->f.problem().widen(part_->here.x, model_);
     co_return true;
   }
-  Column start = whole_.narrowed(model);
+  Column start = whole_.narrowed(model_);
   if (has_sets_) {
     ColumnScales scales = co_await all_.column_scales();  // it also sets the units of its sums
     means_ = std::move(scales.means);
@@ -146,16 +145,15 @@ Task<bool> WorkingSetFit<Real>::step() {
 
 template <class Real>
 Task<bool> WorkingSetFit<Real>::check_if_due() {
-  auto& model = self_.state("x");
   for (;;) {
-    part_->f.problem().widen(part_->here.x, model);
+    part_->f.problem().widen(part_->here.x, model_);
     if (set_.size() == 0 || !std::isfinite(part_->here.value)) break;
     const bool has_ended = fit_.verdict != Fit::Verdict::running;
     if (!has_ended && fit_.gradient_norm > next_check_) {
       fit_.gradient_norm = std::max(fit_.gradient_norm, last_norm_);  // nobody knows a later one
       break;
     }
-    const Column x = whole_.narrowed(model);
+    const Column x = whole_.narrowed(model_);
     const Iterate point = co_await all_.at_accepted(x, Order::gradient);
     if (std::isfinite(point.value) && has_all_that_move(point)) {
       last_norm_ = fit_.gradient_norm;

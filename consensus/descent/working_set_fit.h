@@ -18,10 +18,10 @@ namespace starling::descent {
 template <class Real>
 class WorkingSetFit {
  public:
-  explicit WorkingSetFit(Context<Real>& self);
+  WorkingSetFit(Context<Real>& self, Vector<Real>& model);
 
-  // Both leave their result in the state "x".
-  Task<bool> begin();  // at that state, or from a snapshot
+  // Both leave their result in the model.
+  Task<bool> begin();  // at the model, or from a snapshot
   Task<bool> step();
 
  private:
@@ -34,6 +34,7 @@ class WorkingSetFit {
   Task<bool> check_if_due();
 
   Context<Real>& self_;
+  Vector<Real>& model_;
   Fit& fit_ = self_.fit();
   Fit scratch_;
   GlobalObjective<Real> all_{self_, scratch_, problem_of(self_)};

@@ -94,9 +94,9 @@ struct FitSeconds {
     newton = hessians * with_hessian + factoring +
              ((fit.quadratic() ? kQuadraticSums : kNewtonSums) - hessians) * (without + factoring);
     lbfgs = without * (looks_easy(objective, fit.linear, size) ? kEasyLbfgsSums : kLbfgsSums);
-    const double nodes = typical.lbfgs.plan.sum->nodes;
-    if (fit.linear && !fit.survival && !objective.nonsmooth() && affords_guess(size, 1, nodes))
-      lbfgs = std::min(lbfgs, kGuidedSums * without + guess_seconds(size, 1, nodes));
+    const GuessPlan guess(size, 1, typical.lbfgs.plan.sum->nodes, /*is_first=*/false);
+    if (fit.linear && !fit.survival && !objective.nonsmooth() && guess.rank() > 0)
+      lbfgs = std::min(lbfgs, kGuidedSums * without + guess.seconds());
   }
   double newton, lbfgs;
 };
@@ -107,7 +107,8 @@ AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, const FitSett
   if (size.hessian_work >= ProblemSize::kNoHessian) return {"lbfgs", full + "no Hessian"};
   const std::string hessian =
       full + "a Hessian of " + std::to_string(size.dimension) + " parameters ";
-  if (BothCosts(size, plans, kFarLink).newton.memory_bytes > kMostAutomaticBytes)
+  const BothCosts far(size, plans, kFarLink);
+  if (far.newton.memory_bytes > kMostAutomaticBytes)
     return {"lbfgs", hessian + "needs too much memory"};
   AlgorithmChoice too_costly{"lbfgs", hessian + "costs more time than it saves"};
   if (looks_easy(objective, fit.linear, size) && !objective.validate &&
@@ -118,7 +119,8 @@ AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, const FitSett
   if (longer <= kNewtonBonusSeconds) return {"newton", hessian + "saves time"};
   if (objective.validate) return {"newton", hessian + "serves the validation"};
   if (fit.linear && objective.l2 == 0 && !objective.nonsmooth() &&
-      (longer <= kErrorsBonusSeconds || objective.errors != "auto" || !objective.cluster.empty()))
+      (far.newton.seconds - far.lbfgs.seconds <= kErrorsBonusSeconds ||
+       objective.errors != "auto" || !objective.cluster.empty()))
     return {"newton", hessian + "gives standard errors"};
   return too_costly;
 }

@@ -1,7 +1,6 @@
 #include "consensus/objectives/sampled_hessian.h"
 
-#include <numeric>
-
+#include "consensus/kernels/product.h"
 #include "consensus/objectives/linear_derivatives.h"
 
 namespace starling::objectives {
@@ -47,30 +46,67 @@ SampledHessians::SampledHessians(const DataRows& rows, RowLoss loss, double l2, 
   });
 }
 
-// Divides the curvature of each drawn row by its chance.
-std::vector<std::uint64_t> SampledHessians::draw_rows(std::vector<double>& curvatures) const {
-  const double per_size =
-      wanted_ / dot_in_order(squares_.data(), curvatures.data(), squares_.size());
-  std::vector<std::uint64_t> drawn;
+SampledHessians::Sample SampledHessians::draw(std::size_t output) const {
+  Sample sample{{}, std::vector<double>(rows_.count())};
+  for (std::uint64_t row = 0; row < rows_.count(); ++row)
+    sample.weights[row] = curvatures_[row * outputs_ + output];
+  if (rows_.sparse()) return sample;
+  const double total = dot_in_order(squares_.data(), sample.weights.data(), squares_.size());
   SplitMix64 random(1);
-  for (std::uint64_t row = 0; row < squares_.size(); ++row) {
-    const double chance = std::min(per_size * squares_[row] * curvatures[row], 1.0);
+  for (std::uint64_t row = 0; row < rows_.count(); ++row) {
+    const double chance =
+        squares_.empty() ? 1 : std::min(wanted_ / total * squares_[row] * sample.weights[row], 1.0);
     if (!(random.uniform() < chance)) continue;
-    drawn.push_back(row);
-    curvatures[row] /= chance;
+    sample.rows.push_back(row);
+    sample.weights[row] /= chance;
   }
-  return drawn;
+  return sample;
+}
+
+std::vector<double> SampledHessians::diagonal(std::size_t output) const {
+  const auto [rows, weights] = draw(output);
+  std::vector<double> sums(rows_.columns()), room(rows_.columns());
+  for (const std::uint64_t row : rows) {
+    const double* const a = rows_.values(row, room.data());
+    const double weight = weights[row] / static_cast<double>(rows_.count());
+    for (std::size_t j = 0; j < sums.size(); ++j) sums[j] += weight * a[j] * a[j];
+  }
+  return sums;
+}
+
+// H is S^T S for the weighted rows S, which come in blocks.
+std::vector<float> SampledHessians::times(std::size_t output, const double* units,
+                                          const std::vector<float>& w) const {
+  constexpr std::size_t kBlockRows = 240;
+  const auto [rows, weights] = draw(output);
+  const std::size_t d = rows_.columns(), k = w.size() / d;
+  const auto multiples = [](std::size_t count, std::size_t step) {
+    std::vector<std::size_t> places(count);
+    for (std::size_t i = 0; i < count; ++i) places[i] = i * step;
+    return places;
+  };
+  const auto in_line = multiples(std::max(d, k), 1), of_s = multiples(kBlockRows, d),
+             of_t = multiples(kBlockRows, k);
+  std::vector<float> s(kBlockRows * d), t(kBlockRows * k), result(k * d);
+  std::vector<double> room(d);
+  for (std::size_t first = 0; first < rows.size(); first += kBlockRows) {
+    const std::size_t count = std::min(kBlockRows, rows.size() - first);
+    for (std::size_t r = 0; r < count; ++r) {
+      const double* const a = rows_.values(rows[first + r], room.data());
+      const double root = std::sqrt(weights[rows[first + r]] / static_cast<double>(rows_.count()));
+      for (std::size_t j = 0; j < d; ++j) s[r * d + j] = static_cast<float>(root * a[j] * units[j]);
+    }
+    multiply_matrices<float>({count, d, k, s.data(), of_s.data(), in_line.data(), w.data(), k, 1,
+                              nullptr, 0, t.data(), k});
+    multiply_matrices<float>({k, count, d, t.data(), in_line.data(), of_t.data(), s.data(), d, 1,
+                              result.data(), d, result.data(), d});
+  }
+  return result;
 }
 
 // Least squares with the curvatures as its weights has this Hessian.
-std::vector<double> SampledHessians::of(std::optional<std::size_t> output) const {
-  std::vector<double> weights(rows_.count());
-  for (const double* own = curvatures_.data(); double& weight : weights) {
-    weight = output ? own[*output]
-                    : std::accumulate(own, own + outputs_, 0.0) / static_cast<double>(outputs_);
-    own += outputs_;
-  }
-  const std::vector<std::uint64_t> sample = draw_rows(weights);
+std::vector<double> SampledHessians::whole(std::size_t output) const {
+  const auto [sample, weights] = draw(output);
   starling_data weighted = rows_.data();
   weighted.weight = weights.data();
   const std::vector<double> zero(rows_.columns());

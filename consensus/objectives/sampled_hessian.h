@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <vector>
 
 #include "consensus/objectives/row_loss.h"
@@ -18,12 +17,23 @@ class SampledHessians {
   // wanted  the size of each sample; sparse rows all count, because each costs little
   SampledHessians(const DataRows& rows, RowLoss loss, double l2, const double* x, double wanted);
 
-  // output  nothing: the mean over all, which they can share
-  // Shapes  the result: columns x columns, row by row; only its lower triangle is written.
-  std::vector<double> of(std::optional<std::size_t> output) const;
+  // columns x columns, row by row; only its lower triangle is written.
+  std::vector<double> whole(std::size_t output) const;
+
+  // These two need dense rows, and leave the penalty out.
+  std::vector<double> diagonal(std::size_t output) const;
+  // (U H U W)^T in float32, for U = diag(units).
+  //
+  // Shapes  W: columns x k; the result: k x columns; both row by row.
+  std::vector<float> times(std::size_t output, const double* units,
+                           const std::vector<float>& w) const;
 
  private:
-  std::vector<std::uint64_t> draw_rows(std::vector<double>& curvatures) const;
+  struct Sample {
+    std::vector<std::uint64_t> rows;
+    std::vector<double> weights;  // of all rows; only those of the sample count
+  };
+  Sample draw(std::size_t output) const;
 
   const DataRows& rows_;
   const std::size_t outputs_;

@@ -231,7 +231,7 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
   const bool standardize = rule == "standardize", dense = data.dense();
   const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
-  // Narrow rows round differently. A small set gains little by them, and keeps the bits of its text.
+  // Narrow rows round differently. A small set gains little, and keeps the bits of its text.
   constexpr std::uint64_t kLeastNarrowValues = 1 << 20;  // on all hosts together
   if (!intercept ||
       (!data.narrow.empty() && of_all_columns.present.at(0) * data.columns < kLeastNarrowValues))

@@ -3,7 +3,7 @@
 
 #include <cmath>
 
-#include "consensus/descent/cholesky.h"
+#include "consensus/descent/low_rank_guess.h"
 #include "consensus/execution/sum_method.h"
 #include "consensus/objectives/sampled_hessian.h"
 #include "tests/consensus/scenario.h"
@@ -134,17 +134,20 @@ TEST(ColumnParts, EqualTheWholeModelWithZerosElsewhere) {
   }
 }
 
-TEST(PivotedCholesky, SolvesSeveralSidesAtOnce) {
-  for (const Index d : {1, 8, 21})
-    for (const Index sides : {1, 2, 11}) {
-      const Rows root = some_point(static_cast<std::uint64_t>(d * d)).reshaped(d, d);
-      const Rows a = 1e3 * root * root.transpose() + Rows::Identity(d, d);
-      const PivotedCholesky factor(packed_from(a.reshaped().eval(), d), d, 0, 0);
-      const Column b = some_point(static_cast<std::uint64_t>(d * sides)).array() + 1;
-      const Column x = factor.unwhiten(factor.whiten(b, sides), sides);
-      const Eigen::Map<const Rows> wanted(b.data(), d, sides), found(x.data(), d, sides);
-      EXPECT_LT((a * found - wanted).norm(), 1e-12 * wanted.norm()) << d << " " << sides;
-    }
+TEST(LowRankGuess, InvertsAMatrixOfItsRankWithASmallDiagonal) {
+  constexpr Index kColumns = 90, kRank = 12;
+  RandomStream draw(4, Purpose::test);
+  Rows factors = Rows::NullaryExpr(kColumns, 7, [&] { return draw.normal(); });
+  factors.rowwise().normalize();
+  const Column ridge = Column::Constant(kColumns, 0.01);
+  const Rows data = 0.99 * factors * factors.transpose();
+  const std::vector<float> signs = LowRankGuess::probes(kColumns, kRank);
+  const Rows probes =
+      Eigen::Map<const Eigen::MatrixXf>(signs.data(), kRank, kColumns).cast<double>();
+  const Rows products = probes * data;
+  const LowRankGuess guess(products.reshaped<Eigen::RowMajor>(), ridge);
+  const Column x = some_point(kColumns), b = data * x + ridge.cwiseProduct(x);
+  EXPECT_LT((guess.solve(b) - x).norm(), 0.1 * x.norm());
 }
 
 TEST(SampledHessians, AreExactWithAllRowsAndFindARareColumnWithFew) {
@@ -158,7 +161,7 @@ TEST(SampledHessians, AreExactWithAllRowsAndFindARareColumnWithFew) {
   const Rows right = all_results(*f).tail(kColumns * kColumns).reshaped(kColumns, kColumns);
   const DataRows all(data);
   for (const auto& [wanted, error] : {std::pair(20'000.0, 1e-12), {1000.0, 0.2}}) {
-    const auto found = SampledHessians(all, RowLoss::logistic, 1e-5, x.data(), wanted).of({});
+    const auto found = SampledHessians(all, RowLoss::logistic, 1e-5, x.data(), wanted).whole(0);
     for (Index j = 0; j < kColumns; ++j)
       EXPECT_NEAR(found[static_cast<std::size_t>(j * (kColumns + 1))] / right(j, j), 1, error);
   }
@@ -231,6 +234,20 @@ TEST(LargeFit, NeedsFewStepsWithASampledHessianAndResumesToTheSameBits) {
     EXPECT_LE(fit->runner(0).progress().step, 45U);
     // The penalty turns this into a gap of 1e-8.
     EXPECT_LT(pair.slope_at(fit->model(0)).squaredNorm() / 2e-5, 1e-8);
+  }
+}
+
+TEST(LargeFit, BeginsAWideGuessWithALowRankAndHasEqualBitsOnAllThreads) {
+  for (const auto& [kind, classes] : {kModels[0], kModels[3]}) {
+    SCOPED_TRACE(kind);
+    Pair pair(kind, classes, 8000, 600, 0);
+    const auto fit = pair.fit_twice("fit.guess.products");
+    EXPECT_LE(fit->runner(0).progress().step, 90U);
+    EXPECT_LT(pair.slope_at(fit->model(0)).squaredNorm() / 2e-5, 1e-8);
+    const Team team(3);
+    Lockstep<double> again(pair.settings, pair.parameters, pair.pointers);
+    again.run();
+    EXPECT_TRUE(again.model(0) == fit->model(0));
   }
 }
 

@@ -155,6 +155,15 @@ std::vector<SampleRows> shards_of(NodeId nodes, std::uint64_t rows, std::uint32_
 
 constexpr std::uint32_t kWide = 700'000;
 
+// Its vectors keep the unused columns. Gossip has no working sets, which l1 would bring.
+Cluster with_all_columns(double l1) {
+  Cluster cluster(shards_of(1, 2000, kWide), l1 > 0 ? "gossip_lbfgs" : "lbfgs", l1 > 0 ? 0 : 0.003,
+                  l1);
+  cluster.parameters.constants.size.sparse = false;
+  cluster.parameters.fit.stop.gradient_norm = 1e-7;
+  return cluster;
+}
+
 // The snapshots of every 8th step, and the model at the end. All nodes have the same ones.
 std::pair<std::vector<Snapshot>, Column> snapshots_of(Cluster& cluster) {
   const auto executor = cluster.start();
@@ -173,8 +182,7 @@ std::size_t states_named(const Snapshot& snapshot, std::string_view prefix) {
 
 TEST(WideFit, KeepsFewWholePairsAndResumesToTheSameBits) {
   for (const double l1 : {0.0, 0.002}) {
-    Cluster cluster(shards_of(1, 2000, kWide), "lbfgs", l1 > 0 ? 0 : 0.003, l1);
-    cluster.parameters.constants.size.sparse = false;  // so that the unused columns stay
+    Cluster cluster = with_all_columns(l1);
     const auto [kept, model] = snapshots_of(cluster);
     EXPECT_LT(cluster.violation(model), 1e-6);
     EXPECT_EQ(states_named(kept.at(1), "fit.s."), l1 > 0 ? 0U : 5U);
@@ -208,8 +216,7 @@ TEST(WideFit, ResumesToTheSameBitsWithShortMessagesAndWithoutUnusedColumns) {
 
 TEST(WideFit, ResumesFromMorePairsThanItKeeps) {
   for (const double l1 : {0.0, 0.002}) {
-    Cluster cluster(shards_of(1, 2000, kWide), "lbfgs", l1 > 0 ? 0 : 0.003, l1);
-    cluster.parameters.constants.size.sparse = false;  // so that the unused columns stay
+    Cluster cluster = with_all_columns(l1);
     const std::uint64_t work =
         std::exchange(cluster.parameters.constants.size.gradient_work, std::uint64_t{1} << 40);
     cluster.settings.stop.steps = 9;

@@ -31,7 +31,7 @@ def write_npy(path: pathlib.Path, kind: str, shape: tuple, block: array.array, t
 
 
 def write_set(folder: pathlib.Path, blocks: int) -> dict:
-    """Writes float32 rows, which a store keeps as float64. Returns the keys of the objective."""
+    """Writes float32 rows. Returns the keys of the objective."""
     draw = random.Random(blocks)
     rows = array.array("f", (draw.gauss(0, 1) for _ in range(BLOCK * COLUMNS)))
     labels = array.array("i", (draw.randrange(2) for _ in range(BLOCK)))
@@ -92,8 +92,8 @@ class BeyondMemory(Stores):
         small.close()
         if least > 1 << 40:
             skip("the limit also counts the memory of the sanitizer")
-        large = write_set(folder, 640)
-        size = 320 * BLOCK * COLUMNS * 8  # the share of a node
+        large = write_set(folder, 1280)
+        size = 640 * BLOCK * COLUMNS * 4  # the share of a node
         allowed = least + size // 4
         print(f"rows: {size // MIB} MiB, allowed: {least // MIB} + {size // 4 // MIB} MiB")
 
@@ -101,7 +101,7 @@ class BeyondMemory(Stores):
         self.assertEqual(code, 1, message)
         self.assertRegex(
             message,
-            r'\Astarling-node: out of memory with shared\.objective\.data = ".*rows-640\.npy": '
+            r'\Astarling-node: out of memory with shared\.objective\.data = ".*rows-1280\.npy": '
             r'local\.data_store = "DIR" keeps its rows on disk\n\Z',
         )
 

@@ -187,10 +187,10 @@ class OwnFiles(unittest.TestCase):
         folder = self.files(3, 8000, 300_000)
         cluster = Cluster(self, settings(
             3, local__data=str(folder / "rows-{id}.svm"), shared__objective__l2=0.01,
-            shared__membership__checkpoint_every=2), keys=True)
+            shared__stop__gradient_norm=1e-9, shared__membership__checkpoint_every=2), keys=True)
         expected = oracles.read_model(cluster.lockstep_folder(0) / "node-0/model.safetensors")
         short = {i: ("--set", "shared.stop.steps=5") for i in range(3)}
-        cluster.start(options=short).finish()
+        cluster.start(options=short).finish(code=3)  # short of its target
         shutil.rmtree(cluster.node_folder(0))
         cluster.start().finish()
         self.assertEqual(cluster.summary(0)["views"][0]["step"], 4)

@@ -63,8 +63,8 @@ def peer(rows: Any, labels: Any) -> tuple[list[float], Any]:
 
 
 def measure(given: argparse.Namespace, case: Case, folder: pathlib.Path, cores: int) -> str:
-    generate = large_problems.texts if case.is_sparse else large_problems.embeddings
-    rows, labels = generate(case.rows, case.columns)
+    rows, labels = (large_problems.texts(case.rows, case.columns) if case.is_sparse
+                    else large_problems.embeddings(case.rows, case.columns))
     data = folder / ("rows.npz" if case.is_sparse else "rows.npy")
     if case.is_sparse:
         scipy.sparse.save_npz(data, rows, compressed=False)

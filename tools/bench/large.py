@@ -45,6 +45,7 @@ from launcher.report import read_metrics
 GAP = 1e-6
 FEW_ROWS, ROWS_OF_MODEL = 400, 20_000  # that warm a JIT; that train the model for `predict`
 PATIENCE = 2  # a peer is out once a fit takes this multiple of the best one so far
+CLOSE = 1.5  # one fit is a rough figure, so all peers within this multiple of the best are timed
 # A child inherits the peak memory of its parent, so a small process starts and measures it.
 MEASURE = """
 import json, resource, subprocess, sys, time
@@ -67,7 +68,8 @@ class Result:
 
 def measure(name: str, output: Any, *command: Any) -> Result:
     seconds, peak = json.loads(output_of([
-        "env", "--unset=PYTHONDONTWRITEBYTECODE",  # both as after pip install
+        "env", "--unset=PYTHONDONTWRITEBYTECODE",  # all as after pip install
+        f"PATH={os.path.dirname(sys.executable)}:{os.environ['PATH']}",
         f"STARLING_PYTHON={sys.executable}",
         sys.executable, "-Sc", MEASURE, output, *command]))
     return Result(name, seconds, peak=peak, to_target=seconds)
@@ -192,9 +194,11 @@ class Case:
                 found[peer] = tried
             note(f"  {peer}: " + ("tolerance {:.0e}, a fit of {:.2f} s".format(*tried) if tried
                                   else "too slow, or it misses the optimum"))
-        peer = min(found, key=lambda name: found[name][1])
-        seconds = apart(self.timed_peer, peer, found[peer][0])
-        return Result(peer, seconds, self.gap(np.load(self.folder / "peer.npy")))
+        least = min(seconds for _, seconds in found.values())
+        return min((Result(peer, apart(self.timed_peer, peer, tolerance),
+                           self.gap(np.load(self.folder / "peer.npy")))
+                    for peer, (tolerance, seconds) in found.items() if seconds <= CLOSE * least),
+                   key=lambda result: result.seconds)
 
     def run(self, nodes: int = 2, keys: dict[str, Any] | None = None) -> Result:
         """Leaves its run in the folder `run`."""
@@ -276,7 +280,8 @@ class RealRows:
     def problem(self) -> Problem:
         rows, labels = self(None)
         found = dataclasses.replace(SPARSE, generate=self, count=len(labels), columns=rows.shape[1])
-        return dataclasses.replace(found, kind="softmax", peers=SMOOTH) if labels.max() > 1 else found
+        with_classes = dataclasses.replace(found, kind="softmax", peers=SMOOTH)
+        return with_classes if labels.max() > 1 else found
 
 
 def lack_of(problem: Problem) -> str:
@@ -339,7 +344,8 @@ def run(words: list[str]) -> int:
             peer, ours = Case(given, problem).compare()
             ratios.append((ours.to_target / peer.seconds, ours.seconds / peer.seconds))
             is_right &= abs(ours.gap) <= GAP
-            print(f"| {name} | {peer.name} | {peer.seconds:.2f} | {ours.name} | {ours.seconds:.2f} |"
+            print(f"| {name} | {peer.name} | {peer.seconds:.2f} |"
+                  f" {ours.name} | {ours.seconds:.2f} |"
                   f" {ours.gap:.0e} | {ours.peak / 1e6:,.0f} | {ratios[-1][0]:.2f} |"
                   f" {ratios[-1][1]:.2f} |", flush=True)
     if ratios:

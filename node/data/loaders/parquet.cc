@@ -132,7 +132,8 @@ lengths = {}  # by the names of all columns, so that the parts of a table agree
 
 def length_of_lists(field, batches, names):
     """0 unless the column has equally long lists of numbers; None if no row shows that."""
-    if not (str(field.type).partition("<")[0].endswith("list") and is_number(field.type.value_type)):
+    is_list = str(field.type).partition("<")[0].endswith("list")
+    if not (is_list and is_number(field.type.value_type)):
         return 0
     if pa.types.is_fixed_size_list(field.type):
         return field.type.list_size

@@ -77,7 +77,8 @@ class Records {
   void parse_ahead(const RowChoice& choice) { choice_ = &choice; }
   // In a binary table, the numbers of these fields no longer need their text (BinaryRow).
   void spare_text_except(std::vector<std::uint8_t> needed) { needs_text_ = std::move(needed); }
-  // Of the last record, if it is binary or was parsed ahead: each field as take_number() reads it, or NaN.
+  // Of the last record, if it is binary or was parsed ahead: each field as take_number() reads it,
+  // or NaN.
   std::span<const double> numbers() const { return numbers_; }
   // Whether next() has left out fields of the last record, and all fields of the last such record.
   bool has_taken_less() const { return has_taken_less_; }
