@@ -369,8 +369,7 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   }
   set_start(config, experiment, *local->objective);
   local->objective->set_lost_digits(local->shard.lost_digits);
-  const bool has_cells = !config.local.data.empty() && (!experiment.data.form.variables.empty() ||
-                                                        config.local.min_level_rows > 1);
+  const bool has_cells = !config.local.data.empty();  // also a rare column of an array is one
   local->objective->set_cell_limits({std::max(config.local.min_rows, kLeastSiteRows),
                                      std::max(config.local.min_level_rows, kLeastCellRows),
                                      has_cells});
