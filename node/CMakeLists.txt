@@ -15,8 +15,8 @@ starling_module(cluster IN network USES transport config shares
 
 starling_module(data EXCEPT experiment USES cli objectives
   LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip starling::csv
-  nlohmann_json::nlohmann_json)
-starling_module(experiment SMALL IN data USES data config shares
+  nlohmann_json::nlohmann_json starling::xxhash)
+starling_module(experiment IN data USES data config shares
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::csv ${CMAKE_DL_LIBS})
 
 starling_module(status SMALL IN runtime USES files
@@ -41,9 +41,9 @@ set_source_files_properties(${values}/value_type.cc ${values}/fine_values.cc
   PROPERTIES COMPILE_OPTIONS -O3 SKIP_PRECOMPILE_HEADERS ON)
 
 starling_module(simulation USES ${engines} LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
-# These run for every frame: optimized for size, they slow down rounds with small vectors. -O3 only
-# takes longer to compile.
-foreach(module addressing transport cluster runtime ${engines} simulation)
+# These run for every frame or column: optimized for size, they slow down rounds with small vectors,
+# and the setup of a wide model. -O3 only takes longer to compile.
+foreach(module addressing transport cluster experiment runtime ${engines} simulation)
   target_compile_options(starling_${module} PRIVATE $<$<CONFIG:Release>:-O2>)
 endforeach()
 

@@ -17,7 +17,7 @@ namespace {
 // Mixes      one sum of d values for each trial point.
 // Keeps      x, g and the pairs: at most 62 d.
 // Source     [LiuNocedal1989]. Departures: l1 and bounds (curvature_pairs.h), a sampled
-//            Hessian (hessian_guess.h), and working sets (working_set_fit.h).
+//            Hessian (preconditioner.h), and working sets (working_set_fit.h).
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
   auto& x = self.state("x");

@@ -4,6 +4,7 @@
 #include "consensus/descent/lbfgs_fit.h"
 #include "consensus/descent/line_search.h"
 #include "consensus/descent/probes.h"
+#include "consensus/descent/used_columns.h"
 #include "consensus/studies/descent/conclusion.h"
 #include "consensus/studies/descent/fit_totals.h"
 #include "topology/text.h"
@@ -57,7 +58,9 @@ class Confirmation {
       is_confirmed = co_await continue_by_lbfgs();
     }
     Finding finding = Finding::optimum;
-    if (!is_confirmed) finding = co_await probe();
+    bool needs_probes = !is_confirmed;
+    if (needs_probes) needs_probes = !co_await is_optimal_in_few_columns();
+    if (needs_probes) finding = co_await probe();
     // Once the extreme rows of such a column are sure of their labels, it looks like the intercept.
     if (!is_confirmed && self_.constants().size.lost_digits && !problem_.quadratic() &&
         !has_proof(here_))
@@ -140,6 +143,27 @@ class Confirmation {
     if (was_rounded) take(lbfgs.here);
     note_ = own.verdict == Fit::Verdict::converged ? own.note : "";
     co_return has_proof(here_);
+  }
+
+  // A probe of a wide lasso costs far less without the columns that cannot move.
+  Task<bool> is_optimal_in_few_columns() {
+    if (problem_.affords_hessian || !may_leave_columns_out(self_.parameters())) co_return false;
+    const Column columns = columns_that_may_move(problem_, here_);
+    if (columns.size() == 0) co_return false;
+    Fit own;
+    GlobalObjective<Real> few(self_, own,
+                              Problem(self_.parameters(), self_.data(), problem_.full_dimension,
+                                      Precision::float64, columns));
+    Column model(problem_.full_dimension);
+    problem_.widen(here_.x, model);
+    const Column x = few.problem().narrowed(model);
+    ColumnScales scales = co_await few.column_scales();
+    Iterate point = co_await few.at(x, Order::gradient);
+    if (!std::isfinite(point.value)) co_return false;
+    Probes<Real> probes(few, self_.data(), std::move(scales));
+    Direction way;
+    const Finding finding = co_await probes.examine(point, way);
+    co_return finding == Finding::optimum;
   }
 
   // Probes that move confirm another point. The first one is as good if its value is.

@@ -12,7 +12,7 @@ namespace starling::descent {
 
 // Products per second.
 inline constexpr double kDensePassRate = 5e9, kSparsePassRate = 2e9, kVectorRate = 2e9;
-inline constexpr double kHessianRate = 1.6e10, kCholeskyRate = 4e9;
+inline constexpr double kHessianRate = 1.6e10, kNarrowHessianRate = 4e10, kCholeskyRate = 4e9;
 
 inline double pass_seconds(const ProblemSize& size) {
   return static_cast<double>(size.gradient_work) / (size.sparse ? kSparsePassRate : kDensePassRate);
@@ -23,12 +23,12 @@ inline double cholesky_seconds(double d) { return d * d * d / 6 / kCholeskyRate;
 // Whether a pass takes a millisecond or more.
 inline bool has_costly_passes(const ProblemSize& size) { return size.gradient_work >= 1 << 22; }
 
-// A guess of the Hessian of a smooth linear model (hessian_guess.h), for each of its outputs.
-class GuessPlan {
+// A preconditioner of the Hessian of a smooth linear model (preconditioner.h), for each of its outputs.
+class PreconditionerPlan {
  public:
-  // A wide, dense model first tries a low rank, which costs a few passes. A simulation holds the
-  // guesses of all nodes.
-  GuessPlan(const ProblemSize& size, double outputs, double nodes, bool is_first)
+  // A wide, dense model first tries a low rank, unless the whole matrix is cheap. A simulation holds
+  // the preconditioners of all nodes.
+  PreconditionerPlan(const ProblemSize& size, double outputs, double nodes, bool is_first)
       : size_(size),
         outputs_(outputs),
         nodes_(nodes),
@@ -39,22 +39,24 @@ class GuessPlan {
     const double fitting =
         std::floor(std::min(kMostValues, kMostOfAllNodes / nodes) / outputs / d_);
     const double low = std::min({fitting, kMostRank, std::floor(d_ / kLeastColumnsPerRank)});
-    const bool begins_low = is_first && low == kMostRank && !size.sparse;
-    if (fitting >= d_ && !begins_low)
-      rank_ = d_;
-    else if (low >= kLeastRank && !size.sparse)
-      rank_ = low;
+    if (fitting >= d_) rank_ = d_;
+    const bool begins_low = is_first && low == kMostRank && !(is_whole() && is_cheap());
+    if ((begins_low || !is_whole()) && low >= kLeastRank && !size.sparse) rank_ = low;
   }
 
-  double rank() const { return rank_; }  // 0: there is no guess
+  double rank() const { return rank_; }  // 0: there is no preconditioner
   bool is_whole() const { return rank_ == d_; }
+  bool is_cheap() const {
+    constexpr double kMostPasses = 8;
+    return seconds() <= kMostPasses * pass_seconds(size_);
+  }
 
   // How many of its rows a node puts into each sample. With s rows on all nodes, a step then leaves
   // about d / s of the distance to the optimal value. Many rows afford more: as many as take the
   // time of a few passes.
   double sampled_rows(double rows, double share) const {
-    constexpr double kRowsPerColumn = 4, kRowsPerProbe = 16, kAffordableRank = 50,
-                     kAffordableProbes = 12;
+    constexpr double kRowsPerColumn = 4, kRowsPerProbe = 16, kAffordableRank = 100,
+                     kAffordableProbes = 16;
     return is_whole() ? std::max(kRowsPerColumn * d_ * share, kAffordableRank * rows / d_)
                       : std::max(kRowsPerProbe * rank_ * share, kAffordableProbes * rows / rank_);
   }
@@ -65,12 +67,13 @@ class GuessPlan {
     const double rows = static_cast<double>(size_.gradient_work) / 2 / d_ / outputs_ / kRounding;
     const double entries = is_whole() ? d_ * d_ / 2 : d_ * rank_;
     const double of_all = static_cast<double>(size_.hessian_work) / (outputs_ * (outputs_ + 1) / 2);
-    const double products =
-        size_.sparse ? of_all
-                     : kRounding * std::min(sampled_rows(rows, 1 / nodes_), rows) * entries;
+    const double multiplying = size_.sparse
+                                   ? of_all / kHessianRate
+                                   : kRounding * std::min(sampled_rows(rows, 1 / nodes_), rows) *
+                                         entries / kNarrowHessianRate;
     const double factoring = is_whole() ? cholesky_seconds(d_) : entries * rank_ / kCholeskyRate;
     return kPasses * pass_seconds(size_) +
-           outputs_ * (products / kHessianRate + kSecondsOfEntry * entries + factoring);
+           outputs_ * (multiplying + kSecondsOfEntry * entries + factoring);
   }
 
  private:

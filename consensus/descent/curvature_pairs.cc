@@ -112,9 +112,9 @@ bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
       y = here.gradient.segment(first, count) - y;
       return inner(s, y);
     });
-    Column solved = has_guess() ? pair.y : Column();
-    if (has_guess()) guess_->solve(1, solved);
-    y_square = has_guess() ? inner(pair.y, solved) : scales_.inverse_square(pair.y);
+    Column solved = has_preconditioner() ? pair.y : Column();
+    if (has_preconditioner()) preconditioner_->solve(1, solved);
+    y_square = has_preconditioner() ? inner(pair.y, solved) : scales_.inverse_square(pair.y);
   }
   if (!std::isnormal(pair.product) || pair.product < 0) return false;
   factor_ = pair.product / y_square;
@@ -206,7 +206,9 @@ void CurvaturePairs::find_direction(const Iterate& here, const Column& awake,
     direction.step = -here.gradient;
     two_loops(
         pairs_,
-        [&](Column& v) { has_guess() ? guess_->solve(factor, v) : scales_.solve(factor, v); },
+        [&](Column& v) {
+          has_preconditioner() ? preconditioner_->solve(factor, v) : scales_.solve(factor, v);
+        },
         direction.step);
     direction.decrement = -inner(here.gradient, direction.step);
   } else {

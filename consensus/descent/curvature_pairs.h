@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "consensus/descent/hessian_guess.h"
+#include "consensus/descent/preconditioner.h"
 
 namespace starling::descent {
 
@@ -30,8 +30,8 @@ class CurvaturePairs {
   void set_scales(ColumnScales scales) { scales_ = std::move(scales); }
   const ColumnScales& scales() const { return scales_; }
   // Replaces the scales of a smooth problem, unless it is empty. It must outlive this object.
-  void use_guess(const HessianGuess& guess) { guess_ = &guess; }
-  void trust_guess() { factor_ = 1; }  // a new one is at the right scale
+  void use_preconditioner(const Preconditioner& other) { preconditioner_ = &other; }
+  void trust_preconditioner() { factor_ = 1; }  // a new one is at the right scale
   bool empty() const { return pairs_.front().values() == 0; }
   void clear();
 
@@ -51,7 +51,7 @@ class CurvaturePairs {
     Pair part(const std::vector<Index>& coordinates) const;
     Column field(Index which) const { return entries(Eigen::seqN(which, entries.size() / 3, 3)); }
   };
-  bool has_guess() const { return guess_ && !guess_->empty(); }
+  bool has_preconditioner() const { return preconditioner_ && !preconditioner_->empty(); }
   Column few_entries(const Iterate& here, const Iterate& before) const;
   bool add(const Iterate& here, Iterate& before);
   void drop_old_pairs(Iterate& heir);
@@ -66,7 +66,7 @@ class CurvaturePairs {
   const std::size_t capacity_;
   std::vector<Pair> pairs_;  // the latest first
   ColumnScales scales_;
-  const HessianGuess* guess_ = nullptr;
+  const Preconditioner* preconditioner_ = nullptr;
   double factor_ = 1;  // of the inverse scales, by the latest pair
 };
 

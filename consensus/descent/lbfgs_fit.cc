@@ -13,10 +13,10 @@ LbfgsFit<Real>::LbfgsFit(Context<Real>& self, Fit& shared, Problem problem)
       stop(f.problem(), shared, Order::gradient),
       self_(self),
       data_(self.data()),
-      guess_(f.problem(), data_, shared),
+      preconditioner_(f.problem(), data_, shared),
       timer_(f.problem(), self.parameters(), shared) {
   here.keep_in(shared);
-  pairs.use_guess(guess_);
+  pairs.use_preconditioner(preconditioner_);
 }
 
 template <class Real>
@@ -57,20 +57,20 @@ Task<bool> LbfgsFit<Real>::step() {
     stop.judge(here, next);
     look_for_proof(moved);
   }
-  if (moved && fit.verdict == Fit::Verdict::running) co_await renew_guess_if_due();
+  if (moved && fit.verdict == Fit::Verdict::running) co_await renew_preconditioner_if_due();
   co_return moved;
 }
 
 template <class Real>
-Task<bool> LbfgsFit<Real>::renew_guess_if_due() {
-  auto plan = timer_.due_guess(here, next);
+Task<bool> LbfgsFit<Real>::renew_preconditioner_if_due() {
+  auto plan = timer_.due_plan(here, next);
   if (!plan) co_return false;
-  auto renewing = guess_.renew(self_, *plan, pairs.scales(), here.x);
+  auto renewing = preconditioner_.renew(self_, *plan, pairs.scales(), here.x);
   const bool is_new = co_await renewing;
   if (!is_new) co_return false;
-  pairs.trust_guess();
+  pairs.trust_preconditioner();
   pairs.find_direction(here, next);
-  if (guess_.needs_all_bits()) co_await use_all_bits();
+  if (preconditioner_.needs_all_bits()) co_await use_all_bits();
   co_return true;
 }
 

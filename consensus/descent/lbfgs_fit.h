@@ -1,6 +1,7 @@
 #pragma once
 
 #include "consensus/descent/curvature_pairs.h"
+#include "consensus/descent/preconditioner_timer.h"
 #include "consensus/descent/stopping_rule.h"
 
 namespace starling::descent {
@@ -35,12 +36,12 @@ struct LbfgsFit {
  private:
   bool is_short() const { return here.sent.size() > 0; }
   void look_for_proof(bool has_moved);
-  Task<bool> renew_guess_if_due();
+  Task<bool> renew_preconditioner_if_due();
 
   Context<Real>& self_;
   const starling_data data_;
-  HessianGuess guess_;
-  GuessTimer timer_;
+  Preconditioner preconditioner_;
+  PreconditionerTimer timer_;
   Iterate before_;
 };
 

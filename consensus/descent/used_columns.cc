@@ -27,6 +27,22 @@ bool may_leave_columns_out(const RunParameters& run) {
          terms.lower <= 0 && terms.upper >= 0 && !terms.box;
 }
 
+Column columns_that_may_move(const Problem& problem, const Iterate& here) {
+  constexpr double kRoomByValue = 2e-3, kRoomByL1 = 0.1;
+  const bool has_bound = problem.intercept && !problem.counts && !problem.row_terms;  // of H_kk
+  if (problem.smooth() || !has_bound || problem.columns() < kLeastColumnsForSets) return {};
+  const double room = kRoomByValue * std::sqrt(here.value + problem.penalty(here.x));
+  std::vector<double> columns;
+  for (Index k = 0; k < problem.dimension; ++k) {
+    const double slope = std::abs(here.gradient[k]) + std::max(room, kRoomByL1 * problem.l1[k]);
+    const auto column = static_cast<double>(problem.column_of(k));
+    if (!problem.rests(k, here.x[k], slope) && (columns.empty() || columns.back() != column))
+      columns.push_back(column);
+  }
+  if (2 * std::ssize(columns) > problem.columns()) return {};
+  return Eigen::Map<const Column>(columns.data(), std::ssize(columns));
+}
+
 template <class Real>
 Task<bool> find_used_columns(Context<Real>& self, bool searches) {
   constexpr std::size_t kColumnsPerUnused = 32;  // with fewer unused ones, the copies cost more

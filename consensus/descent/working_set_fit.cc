@@ -11,7 +11,6 @@ namespace starling::descent {
 
 namespace {
 
-constexpr Index kLeastColumnsForSets = 2048;
 // The gradient norm of a set falls by these factors before a check: a new set, and a confirmed one.
 constexpr double kFallOfNewSet = 0.1, kFallOfKnownSet = 0.001;
 

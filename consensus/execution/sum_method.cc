@@ -94,9 +94,10 @@ struct FitSeconds {
     newton = hessians * with_hessian + factoring +
              ((fit.quadratic() ? kQuadraticSums : kNewtonSums) - hessians) * (without + factoring);
     lbfgs = without * (looks_easy(objective, fit.linear, size) ? kEasyLbfgsSums : kLbfgsSums);
-    const GuessPlan guess(size, 1, typical.lbfgs.plan.sum->nodes, /*is_first=*/false);
-    if (fit.linear && !fit.survival && !objective.nonsmooth() && guess.rank() > 0)
-      lbfgs = std::min(lbfgs, kGuidedSums * without + guess.seconds());
+    const PreconditionerPlan preconditioner(size, 1, typical.lbfgs.plan.sum->nodes,
+                                            /*is_first=*/false);
+    if (fit.linear && !fit.survival && !objective.nonsmooth() && preconditioner.rank() > 0)
+      lbfgs = std::min(lbfgs, kGuidedSums * without + preconditioner.seconds());
   }
   double newton, lbfgs;
 };

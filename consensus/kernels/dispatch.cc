@@ -94,14 +94,13 @@ std::span<const RowBlockKernels> row_block_kernels() {
 // Each thread copies its columns of B, so it pays to divide the columns rather than the rows.
 template <class Real>
 void multiply_matrices(const MatrixProduct<Real>& product) {
-  static const auto fastest = [] {
-    void (*kernel)(const MatrixProduct<Real>&) = baseline::multiply_alone;
+  constexpr std::size_t kStrip = 32;
+  void (*fastest)(const MatrixProduct<Real>&) = baseline::multiply_alone;
 #if defined(__x86_64__)
-    if (runs_v3()) kernel = v3::multiply_alone;  // v4 has none
+  // Both have the same bits. Fewer columns would leave the wider registers partly empty.
+  if (runs_v3()) fastest = v3::multiply_alone;
+  if (runs_v4() && product.columns >= 2 * kStrip) fastest = v4::multiply_alone;
 #endif
-    return kernel;
-  }();
-  constexpr std::size_t kStrip = 16;
   const std::size_t strips = (product.columns + kStrip - 1) / kStrip;
   const bool by_columns = strips >= Team::size();
   const std::uint64_t work = product.rows * product.inner * product.columns / kProductsPerWork;

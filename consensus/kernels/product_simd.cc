@@ -15,7 +15,9 @@ namespace starling::kernels::STARLING_SIMD {
 namespace {
 
 // The fusion is explicit, because a compiler could decide differently for each size of a tile.
-#if defined(__FMA__)
+#if defined(__AVX512F__)
+constexpr std::size_t kBytes = 64;
+#elif defined(__FMA__)
 constexpr std::size_t kBytes = 32;
 #else
 constexpr std::size_t kBytes = 16;
@@ -31,7 +33,12 @@ struct Register {
     return lanes;
   }
   static Type plus_product(Type sum, Real a, Type b) {
-#if defined(__FMA__)
+#if defined(__AVX512F__)
+    if constexpr (sizeof(Real) == sizeof(float))
+      return _mm512_fmadd_ps(_mm512_set1_ps(a), b, sum);
+    else
+      return _mm512_fmadd_pd(_mm512_set1_pd(a), b, sum);
+#elif defined(__FMA__)
     if constexpr (sizeof(Real) == sizeof(float))
       return _mm256_fmadd_ps(_mm256_set1_ps(a), b, sum);
     else

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <stdexcept>
 
 #include "consensus/kernels/product.h"
 #include "consensus/objectives/row_basis.h"
@@ -17,9 +16,8 @@ class RowPass {
  public:
   // wide  of `wanted`, if that is a basis with few mixed columns; else null
   RowPass(const DataRows& rows, RowLoss loss, SecondOrder order, const starling_derivatives& wanted,
-          const RowBasis* wide, const Batch& batch)
+          const RowBasis* wide)
       : rows_(rows),
-        batch_(batch),
         loss_(loss),
         order_(order),
         wanted_(wanted),
@@ -70,13 +68,13 @@ class RowPass {
   static bool mostly_zeros(const DataRows& rows) {
     return 4 * rows.stored() < rows.count() * rows.columns();
   }
-  bool is_in_place() const { return !rows_.sparse() && !rows_.narrow() && !batch_.rows; }
+  bool is_in_place() const { return !rows_.sparse() && !rows_.narrow(); }
   double* block(std::size_t pair) { return &sums_.blocks[pair * columns_ * gram_stride(columns_)]; }
 
   void add_losses(std::uint64_t first, std::size_t count) {
     SplitLoss sum;
     for (std::size_t r = 0; r < count; ++r) {
-      const std::uint64_t row = batch_.row(first + r);
+      const std::uint64_t row = first + r;
       double* const z = &scores_[r * outputs_];
       double* const second = pairs_ > 0 ? &second_[r] : nullptr;
       if (!rows_.has_row_terms()) {
@@ -176,7 +174,7 @@ class RowPass {
     const std::size_t last = columns_ - 1;
     const double* const mean = rows_.data().mean;
     const float* a[kBlock];
-    for (std::size_t r = 0; r < count; ++r) a[r] = rows_.narrow_values(batch_.row(first + r));
+    for (std::size_t r = 0; r < count; ++r) a[r] = rows_.narrow_values(first + r);
     row_blocks().narrow_dots(a, count, last, mean, stored_x_.data(), scores_.data());
     for (std::size_t r = 0; r < count; ++r) scores_[r] += stored_x_[last];
     add_losses(first, count);
@@ -191,8 +189,7 @@ class RowPass {
         __builtin_prefetch(rows_.values(first) + k, 0, 2);
       return rows_.values(first);
     }
-    for (std::size_t r = 0; r < count; ++r)
-      write_dense(rows_, batch_.row(first + r), &dense_[r * columns_]);
+    for (std::size_t r = 0; r < count; ++r) write_dense(rows_, first + r, &dense_[r * columns_]);
     return dense_.data();
   }
 
@@ -223,7 +220,6 @@ class RowPass {
   }
 
   const DataRows& rows_;
-  const Batch batch_;
   const RowLoss loss_;
   const SecondOrder order_;
   const starling_derivatives& wanted_;
@@ -262,9 +258,9 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
 }
 
 // A Hessian has a product for each pair of entries in a row, and each pair of outputs.
-PartsOfSum parts_of_pass(const DataRows& rows, std::uint64_t m, std::uint64_t outputs,
-                         bool has_hessian) {
-  const std::uint64_t d = rows.columns(), pairs = has_hessian ? triangle(outputs) : 0;
+PartsOfSum parts_of_pass(const DataRows& rows, std::uint64_t outputs, bool has_hessian) {
+  const std::uint64_t m = rows.count(), d = rows.columns(),
+                      pairs = has_hessian ? triangle(outputs) : 0;
   const std::uint64_t work =
       rows.work(m) * (outputs + pairs * (rows.stored() / rows.count()) / kProductsPerWork);
   return {m, work, d * (outputs + pairs * d), rows.stored()};
@@ -314,24 +310,20 @@ void finish_derivatives(const DataRows& rows, const RowSums& sums, double l2,
 }
 
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2,
-                        const starling_derivatives& wanted, SecondOrder order,
-                        std::span<const std::uint64_t> sample) {
-  if (rows.sparse() && !sample.empty()) throw std::logic_error("only dense rows are sampled");
-  const Batch batch =
-      sample.empty() ? Batch{nullptr, rows.count()} : Batch{sample.data(), sample.size()};
+                        const starling_derivatives& wanted, SecondOrder order) {
   const std::uint64_t outputs = loss == RowLoss::cross_entropy ? rows.classes() : 1;
   if (has_wide_rows(rows) && outputs == 1 && !wanted.hessian && !wanted.basis)
     return wide_gradient(rows, loss, l2, wanted);
   std::optional<RowBasis> wide;
   if (wanted.basis && rows.columns() > kMostFullBasisColumns)
     wide.emplace(wanted.basis, rows.columns());
-  const PartsOfSum parts = parts_of_pass(rows, batch.size, outputs, wanted.hessian != nullptr);
+  const PartsOfSum parts = parts_of_pass(rows, outputs, wanted.hessian != nullptr);
   const RowSums none(0, 0, false);
   std::vector<RowSums> sums(parts.slots(), none);
   RowSums total = none;
   parts.in_waves(
       [&](std::uint64_t begin, std::uint64_t end, std::size_t slot) {
-        RowPass pass(rows, loss, order, wanted, wide ? &*wide : nullptr, batch);
+        RowPass pass(rows, loss, order, wanted, wide ? &*wide : nullptr);
         pass.add(begin, end);
         sums[slot] = std::move(pass.sums());
       },

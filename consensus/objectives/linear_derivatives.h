@@ -19,13 +19,11 @@ enum class SecondOrder { curvature, squared_slopes };
 // With a basis B, each row becomes B^T a before the products. B^T H B then has digits that H lacks.
 // The bits depend neither on the number of threads nor on the instruction set.
 //
-// sample    if not empty, the sums have only these of the dense rows; m is still that of all
 // Shapes    B: columns x columns, the same for each output.
 // Cost      m C (C + 1) / 2 times half the square of the entries in a row.
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2,
                         const starling_derivatives& wanted,
-                        SecondOrder order = SecondOrder::curvature,
-                        std::span<const std::uint64_t> sample = {});
+                        SecondOrder order = SecondOrder::curvature);
 
 // Value and gradient over a batch, for one output and rows that may have offsets and weights.
 // `gradient` may be null.

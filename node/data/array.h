@@ -77,6 +77,7 @@ class Array {
     block_->seal(size_ * sizeof(T));
     capacity_ = size_;
   }
+  void shorten(std::size_t size) { size_ = std::min(size, size_); }
   void clear() { *this = Array(store_); }
   Array slice(std::size_t begin, std::size_t count) const {
     return Array(store_, block_, first_ + begin, count);

@@ -45,29 +45,39 @@ void replace_values(Dataset& data, Array<double> values, std::uint64_t columns) 
   data.seal();
 }
 
-// The entries of one row of a table that becomes sparse. Numbers are stored even if they are 0, so
-// offset and weight are the last entries of each row.
+// The entries of one row of a table that becomes sparse. Each variable has one, even if it is 0. So
+// a pass foresees the end of each row, and offset and weight are the last entries. Only a missing
+// level has an entry in each of its columns.
 class SparseEncoder {
  public:
   SparseEncoder(const std::vector<Variable>& variables, const std::vector<Encoding>& encodings) {
     std::uint32_t first = 0;
     for (const auto& [variable, encoding] : std::views::zip(variables, encodings)) {
       const auto width = static_cast<std::uint32_t>(variable.encoded_columns());
-      terms_.push_back({encoding.source, first, width,
-                        variable.has_levels() ? encoding.positions.data() : nullptr});
+      if (width > 0)
+        terms_.push_back({encoding.source, first, width,
+                          variable.has_levels() ? encoding.positions.data() : nullptr});
       first += width;
     }
   }
 
-  // Returns their number. It may write one more, because a branch on each level would be a guess.
+  std::size_t least_entries() const { return terms_.size(); }
+  std::size_t further_entries(const double* row) const {
+    std::size_t count = 0;
+    for (const Term& term : terms_) count += std::isnan(row[term.source]) ? term.width - 1 : 0;
+    return count;
+  }
+
+  // Returns their number.
   std::size_t write(const double* row, std::uint32_t* column, double* value) const {
     std::size_t count = 0;
     for (const auto& [source, first, width, positions] : terms_) {
       if (positions && !std::isnan(row[source])) {
-        const std::size_t position = positions[static_cast<std::uint32_t>(row[source])];
-        column[count] = first + static_cast<std::uint32_t>(position) - 1;
-        value[count] = 1;
-        count += position > 0;
+        const auto position =
+            static_cast<std::uint32_t>(positions[static_cast<std::uint32_t>(row[source])]);
+        const std::uint32_t indicator = std::min(position, 1U);
+        column[count] = first + position - indicator;
+        value[count++] = indicator;
         continue;
       }
       for (std::uint32_t j = 0; j < width; ++j, ++count) {
@@ -87,29 +97,28 @@ class SparseEncoder {
   std::vector<Term> terms_;
 };
 
+// In place. The rows first move up by what missing levels add, so no entry overwrites a later row.
 void encode_sparse(Dataset& data, const std::vector<Encoding>& encodings, std::uint64_t width) {
-  constexpr std::size_t kCachedEntries = 2048;
   const SparseEncoder encoder(data.form.variables, encodings);
-  Dataset rows(data.store());
-  std::vector<std::uint32_t> column(kCachedEntries + width + 1);
-  std::vector<double> value(column.size());
-  std::uint64_t* const row_begin = rows.row_begin.extend(data.rows() + 1);
-  row_begin[0] = 0;
-  for (std::uint64_t row = 0; row < data.rows();) {
-    std::size_t count = 0;
-    for (; row < data.rows() && count < kCachedEntries;
-         row_begin[++row] = rows.value.size() + count)
-      count += encoder.write(&data.value[row * data.columns], &column[count], &value[count]);
-    rows.column.append(column.data(), count);
-    rows.value.append(value.data(), count);
-    if (rows.value.size() > data.store().max_values())
-      throw ConfigError(counted(data.rows(), "row") + " with missing levels are " +
-                        too_many(data.store()));
+  const std::uint64_t rows = data.rows(), stored = data.value.size();
+  std::uint64_t further = 0;
+  for (std::uint64_t row = 0; row < rows; ++row)
+    further += encoder.further_entries(&data.value[row * data.columns]);
+  const std::uint64_t entries = rows * encoder.least_entries() + further;
+  if (entries > data.store().max_values())
+    throw ConfigError(counted(rows, "row") + " with missing levels are " + too_many(data.store()));
+  if (further > 0) data.value.extend(further);
+  double* const value = data.value.writable().data();
+  if (further > 0) std::copy_backward(value, value + stored, value + stored + further);
+  std::uint32_t* const column = data.column.extend(entries);
+  const std::span row_begin = data.row_begin.writable();
+  std::vector<double> read(data.columns);
+  for (std::uint64_t row = 0, at = 0; row < rows; row_begin[++row] = at) {
+    std::copy_n(value + further + row * data.columns, data.columns, read.begin());
+    at += encoder.write(read.data(), column + at, value + at);
   }
+  data.value.shorten(entries);
   data.columns = width;
-  data.row_begin = std::move(rows.row_begin);
-  data.column = std::move(rows.column);
-  data.value = std::move(rows.value);
   data.seal();
 }
 

@@ -354,7 +354,16 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
     result.mean = mean;
     result.factor = factor;
   }
-  const bool share = consecutive(chosen) && (store().on_disk() || chosen.size() == rows());
+  if (consecutive(chosen) && chosen.size() == rows()) {
+    result.row_begin = row_begin;
+    result.column = column;
+    result.value = value;
+    result.narrow = narrow;
+    result.label = label;
+    for (const auto term : kRowTerms) result.*term = this->*term;
+    return result;
+  }
+  const bool share = consecutive(chosen) && store().on_disk();
   if (share) {
     const std::uint64_t first = row_begin[chosen.front()];
     const std::uint64_t count = row_begin[chosen.back() + 1] - first;

@@ -186,8 +186,8 @@ double divisor_of(std::string_view rule);
 //
 // Requires  either sparse rows on all hosts or dense rows on all hosts.
 void scale_rows(Dataset& data, std::string_view rule);
-void scale_columns(Dataset& data, const Statistics& statistics, std::string_view rule,
-                   bool intercept, double ridge);
+void scale_columns(Dataset& data, Statistics statistics, std::string_view rule, bool intercept,
+                   double ridge);
 
 // Reads a test set for `data`: with the same columns and classes, in the same store, and scaled in
 // the same way, by the means and deviations of `data`. Columns are found by name if

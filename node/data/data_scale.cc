@@ -226,22 +226,22 @@ void scale_rows(Dataset& data, std::string_view rule) {
                       did_you_mean(rule, kScaleRules));
 }
 
-void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_view rule,
-                   bool intercept, double ridge) {
+void scale_columns(Dataset& data, Statistics statistics, std::string_view rule, bool intercept,
+                   double ridge) {
   const bool standardize = rule == "standardize", dense = data.dense();
   const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
   // Narrow rows round differently. A small set gains little, and keeps the bits of its text.
   constexpr std::uint64_t kLeastNarrowValues = 1 << 20;  // on all hosts together
   if (!intercept ||
-      (!data.narrow.empty() && of_all_columns.present.at(0) * data.columns < kLeastNarrowValues))
+      (!data.narrow.empty() && statistics.present.at(0) * data.columns < kLeastNarrowValues))
     data.widen();
-  split_row_terms(data, of_all_columns.mean);
-  Statistics statistics{of_all_columns.mean, of_all_columns.deviation};
+  split_row_terms(data, statistics.mean);
+  statistics.present = Words();
   if (!statistics.mean.empty()) statistics.mean.resize(data.columns);
   if (data.fills_missing) fill_missing(data, statistics);
   const bool centers = intercept || standardize;
-  data.shared_notes = column_notes(data, centers ? statistics : Statistics());
+  data.shared_notes = centers ? column_notes(data, statistics) : column_notes(data, {});
   data.notes.insert(data.notes.end(), data.shared_notes.begin(), data.shared_notes.end());
   if (centers) remove_rounding(data, statistics);
   if (!intercept && !standardize && unit == 1) return;

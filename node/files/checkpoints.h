@@ -46,7 +46,7 @@ class Checkpoints {
 
   // What the hosts of these snapshots have agreed on their data (own_rows.h); empty: not known.
   const std::string& agreement() const { return agreement_; }
-  void set_agreement(const std::string& text) { agreement_ = text; }
+  void set_agreement(std::string text) { agreement_ = std::move(text); }
   // The nodes of the address book with which the newest snapshot was written; empty: the present
   // one.
   virtual std::vector<std::uint32_t> earlier_book() const = 0;

@@ -134,8 +134,8 @@ void write_model(const std::string& path, const Model& model, TensorView x) {
   write_result(path, [&](const std::string& to) { write_safetensors(to, metadata, views); });
 }
 
-Model read_model(const std::string& path) {
-  const Safetensors file = read_safetensors(path);
+Model read_model(const std::string& path, std::string_view prefix) {
+  Safetensors file = read_safetensors(path, prefix);
   const Description description(path, file.metadata);
   Model model;
   model.objective = description.text("objective");
@@ -159,7 +159,8 @@ Model read_model(const std::string& path) {
   model.steps = description.number<std::uint64_t>("steps", 0);
   model.objective_value = description.number("objective_value", model.objective_value);
   model.gradient_bound = description.number("gradient_bound", model.gradient_bound);
-  for (const Tensor& tensor : file.tensors) {
+  for (Tensor& stored : file.tensors) {
+    const Tensor tensor = std::move(stored);  // so that a wide model is in memory only once
     if (tensor.name == "x") continue;
     model.tensors.push_back({tensor.name, tensor.shape, tensor.values()});
     const auto& values = model.tensors.back().values;

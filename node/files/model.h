@@ -56,8 +56,9 @@ void write_model(const std::string& path, const Model& model, TensorView x);
 
 // Ignores unknown tensors and metadata.
 //
+// prefix  of the tensors to read
 // Errors  RunError with path and reason: no safetensors file, a file without a description, a newer
 //         version of the format, or values that are not finite.
-Model read_model(const std::string& path);
+Model read_model(const std::string& path, std::string_view prefix = {});
 
 }  // namespace starling::files

@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
+#include <charconv>
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -266,7 +268,9 @@ void NodeFolder::append_events(std::string_view events) const {
 
 void NodeFolder::write_samples(std::span<const std::uint64_t> rows) const {
   std::string text;
-  for (const std::uint64_t row : rows) text += std::to_string(row) + "\n";
+  std::array<char, 24> digits{};
+  for (const std::uint64_t row : rows)
+    text.append(digits.data(), std::to_chars(digits.begin(), digits.end(), row).ptr) += '\n';
   try_to([&] {
     if (has_written_samples_)
       return write_file_atomically(file("samples"), text);  // rows have moved

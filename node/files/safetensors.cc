@@ -127,20 +127,22 @@ std::vector<double> read_values(const std::string& path, std::string_view tensor
   fail(path, "no tensor \"" + std::string(tensor) + "\"");
 }
 
-Safetensors parse_safetensors(std::span<const std::byte> content, std::string_view name) {
+Safetensors parse_safetensors(std::span<const std::byte> content, std::string_view name,
+                              std::string_view prefix) {
   const SafetensorsHeader header = take_header(content, name);
   Safetensors result;
   result.metadata = header.metadata;
   for (const TensorPlace& place : header.tensors) {
+    if (!place.name.starts_with(prefix)) continue;
     const auto bytes = content.subspan(place.begin, place.end - place.begin);
     result.tensors.push_back({place.name, place.dtype, place.shape, {bytes.begin(), bytes.end()}});
   }
   return result;
 }
 
-Safetensors read_safetensors(const std::string& path) {
+Safetensors read_safetensors(const std::string& path, std::string_view prefix) {
   const MappedFile file(path);
-  return parse_safetensors(file.bytes(), printable(path));
+  return parse_safetensors(file.bytes(), printable(path), prefix);
 }
 
 void write_safetensors(const std::string& path, const std::map<std::string, std::string>& metadata,

@@ -51,10 +51,11 @@ void write_safetensors(const std::string& path, const std::map<std::string, std:
 // Reads a file and checks it strictly: the header has at most 100 MB and no key twice, metadata are
 // strings, tensors are F32 or F64, and together they cover every byte of the data once.
 //
+// prefix  of the tensors to keep
 // Errors  RunError with the name and the reason.
-Safetensors read_safetensors(const std::string& path);
+Safetensors read_safetensors(const std::string& path, std::string_view prefix = {});
 Safetensors parse_safetensors(std::span<const std::byte> content,
-                              std::string_view name = "safetensors");
+                              std::string_view name = "safetensors", std::string_view prefix = {});
 
 // The values of one tensor, as Tensor::values(). The others cost neither time nor memory.
 //

@@ -3,7 +3,8 @@
 
 #include <cmath>
 
-#include "consensus/descent/low_rank_guess.h"
+#include "consensus/descent/low_rank.h"
+#include "consensus/descent/used_columns.h"
 #include "consensus/execution/sum_method.h"
 #include "consensus/objectives/sampled_hessian.h"
 #include "tests/consensus/scenario.h"
@@ -134,18 +135,18 @@ TEST(ColumnParts, EqualTheWholeModelWithZerosElsewhere) {
   }
 }
 
-TEST(LowRankGuess, InvertsAMatrixOfItsRankWithASmallDiagonal) {
+TEST(LowRank, InvertsAMatrixOfItsRankWithASmallDiagonal) {
   constexpr Index kColumns = 90, kRank = 12;
   RandomStream draw(4, Purpose::test);
   Rows factors = Rows::NullaryExpr(kColumns, 7, [&] { return draw.normal(); });
   factors.rowwise().normalize();
   const Column ridge = Column::Constant(kColumns, 0.01);
   const Rows data = 0.99 * factors * factors.transpose();
-  const std::vector<float> signs = LowRankGuess::probes(kColumns, kRank);
+  const std::vector<float> signs = LowRank::probes(kColumns, kRank);
   const Rows probes =
       Eigen::Map<const Eigen::MatrixXf>(signs.data(), kRank, kColumns).cast<double>();
   const Rows products = probes * data;
-  const LowRankGuess guess(products.reshaped<Eigen::RowMajor>(), ridge);
+  const LowRank guess(products.reshaped<Eigen::RowMajor>(), ridge);
   const Column x = some_point(kColumns), b = data * x + ridge.cwiseProduct(x);
   EXPECT_LT((guess.solve(b) - x).norm(), 0.1 * x.norm());
 }
@@ -161,9 +162,55 @@ TEST(SampledHessians, AreExactWithAllRowsAndFindARareColumnWithFew) {
   const Rows right = all_results(*f).tail(kColumns * kColumns).reshaped(kColumns, kColumns);
   const DataRows all(data);
   for (const auto& [wanted, error] : {std::pair(20'000.0, 1e-12), {1000.0, 0.2}}) {
-    const auto found = SampledHessians(all, RowLoss::logistic, 1e-5, x.data(), wanted).whole(0);
+    const auto found =
+        SampledHessians(all, RowLoss::logistic, 0, x.data(), wanted, false).diagonal(0);
     for (Index j = 0; j < kColumns; ++j)
-      EXPECT_NEAR(found[static_cast<std::size_t>(j * (kColumns + 1))] / right(j, j), 1, error);
+      EXPECT_NEAR(found[static_cast<std::size_t>(j)] / (right(j, j) - 1e-5 * all.penalty(j)), 1,
+                  error);
+  }
+}
+
+TEST(SampledHessians, HaveEveryEntryForAnyWidthWithEqualBitsOnAllThreads) {
+  for (const Index d : {2, 95, 96, 97, 250}) {
+    const BothForms rows(1003, d - 1, 2, 5);
+    const Column x = some_point(d), units = 2 + x.array();
+    Rows right = all_results(*objective_of("logistic", rows.view(false)))
+                     .tail(d * d)
+                     .reshaped<Eigen::RowMajor>(d, d);
+    right.diagonal().head(d - 1).array() -= 1e-5;
+    const DataRows all(rows.view(true));
+    const SampledHessians hessians(all, RowLoss::logistic, 0, x.data(), 1003, false);
+    const std::vector<double> found = hessians.packed(0, units.data());
+    for (Index j = 0; j < d; ++j)
+      for (Index k = 0; k <= j; ++k)
+        ASSERT_NEAR(found[packed_at(j, k)], right(j, k) * units[j] * units[k], 2e-6) << d;
+    const Team team(3);
+    EXPECT_EQ(hessians.packed(0, units.data()), found) << d;
+  }
+}
+
+// An indicator may also stand for the common case, and a reference level has no column at all.
+TEST(SampledHessians, TakeAllPrivateRowsUnlessEveryColumnIsAMeasurement) {
+  constexpr std::uint64_t kColumns = 6, kRows = 20'000;
+  const std::pair<std::function<double(std::uint64_t, double)>, bool> columns[] = {
+      {[](std::uint64_t, double value) { return value; }, true},
+      {[](std::uint64_t, double value) { return std::max(value, 0.0); }, true},
+      {[](std::uint64_t row, double value) { return row % 2000 == 1 ? value : 0; }, false},
+      {[](std::uint64_t row, double) { return row % 2000 == 1 ? 0 : 1; }, false},
+      {[](std::uint64_t row, double) { return row % 2 == 1 ? 0 : 1; }, false}};
+  for (const auto& [value_of, is_sampled] : columns) {
+    BothForms rows(kRows, kColumns - 1, 2, 3);
+    for (std::uint64_t row = 0; row < kRows; ++row) {
+      double& value = rows.wide.value[row * kColumns + 1];
+      value = value_of(row, value);
+    }
+    const DataRows all(rows.view(false));
+    const Column x = some_point(kColumns);
+    const auto diagonal = [&](double wanted, bool is_private) {
+      return SampledHessians(all, RowLoss::logistic, 0, x.data(), wanted, is_private).diagonal(0);
+    };
+    EXPECT_NE(diagonal(1000, false), diagonal(kRows, false));
+    EXPECT_EQ(diagonal(1000, true), diagonal(is_sampled ? 1000 : kRows, false));
   }
 }
 
@@ -237,7 +284,7 @@ TEST(LargeFit, NeedsFewStepsWithASampledHessianAndResumesToTheSameBits) {
   }
 }
 
-TEST(LargeFit, BeginsAWideGuessWithALowRankAndHasEqualBitsOnAllThreads) {
+TEST(LargeFit, BeginsAWidePreconditionerWithALowRankAndHasEqualBitsOnAllThreads) {
   for (const auto& [kind, classes] : {kModels[0], kModels[3]}) {
     SCOPED_TRACE(kind);
     Pair pair(kind, classes, 8000, 600, 0);
@@ -264,6 +311,23 @@ TEST(LargeFit, SendsOnlyAWorkingSetAndResumesToTheSameBits) {
         fit->runner(0).progress().step * 2 * static_cast<std::uint64_t>(x.size());
     EXPECT_LT(fit->costs(0).frame_bytes.algorithm, short_sums);
   }
+}
+
+TEST(ColumnsThatMayMove, HaveACoefficientOrAreNearTheirThreshold) {
+  constexpr Index kStored = 3000;
+  const Pair pair("least_squares", 0, 20, kStored, 0.1);
+  const Problem problem(pair.parameters, pair.shards[0].view(true), kStored + 1,
+                        Precision::float64);
+  Iterate here;
+  here.x.setZero(kStored + 1);
+  here.gradient.setConstant(kStored + 1, 0.08);
+  here.value = 1;
+  here.x[3] = -1e-9;
+  here.gradient[7] = -0.095;
+  here.gradient[8] = 0.2;
+  EXPECT_TRUE(columns_that_may_move(problem, here) == Eigen::Vector4d(3, 7, 8, kStored));
+  here.value = 400;  // a gap of 1e-8 of this could hide a larger change of each slope
+  EXPECT_EQ(columns_that_may_move(problem, here).size(), 0);
 }
 
 }  // namespace

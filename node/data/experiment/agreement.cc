@@ -110,9 +110,10 @@ std::optional<Agreement> Agreement::of_text(std::string_view text) try {
 }
 
 std::string stored_form(const std::string& text, const ColumnTotals& totals) {
-  return (text + '\n')
-      .append(reinterpret_cast<const char*>(totals.words->data()),
-              std::span(*totals.words).size_bytes());
+  std::string stored = text + '\n';
+  stored.append(reinterpret_cast<const char*>(totals.words->data()),
+                std::span(*totals.words).size_bytes());
+  return stored;
 }
 
 StoredAgreement of_stored_form(const std::string& stored) try {

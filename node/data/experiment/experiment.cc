@@ -369,7 +369,7 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   }
   set_start(config, experiment, *local->objective);
   local->objective->set_lost_digits(local->shard.lost_digits);
-  const bool has_cells = !config.local.data.empty();  // also a rare column of an array is one
+  const bool has_cells = !config.local.data.empty();  // also an array may have rare columns
   local->objective->set_cell_limits({std::max(config.local.min_rows, kLeastSiteRows),
                                      std::max(config.local.min_level_rows, kLeastCellRows),
                                      has_cells});
@@ -433,7 +433,7 @@ bool misses_data_of(const Config& config, std::uint32_t node) {
   return config.local.data.empty() || !std::ranges::binary_search(book_of(config).removed, node);
 }
 
-void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics) {
+void scale_columns(const Config& config, Experiment& experiment, Statistics statistics) {
   const ObjectiveSettings& settings = config.shared.objective;
   if (settings.kind == "logistic") {
     require_two_classes(experiment.data);
@@ -450,22 +450,22 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
         "no_intercept",
         "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
         "= true unless that mean is 0"));
-  scale_columns(config, experiment, statistics, experiment.data);
+  scale_columns(config, experiment, std::move(statistics), experiment.data);
 }
 
-void scale_columns(const Config& config, const Experiment& experiment, const Statistics& statistics,
+void scale_columns(const Config& config, const Experiment& experiment, Statistics statistics,
                    Dataset& rows) {
   const auto& all = experiment.study.all;
   if (may_blur_scaling(config.shared) && all)
     return scale_like(config, experiment, Concealment(rows, *all).blurred(statistics), rows);
-  scale_like(config, experiment, statistics, rows);
+  scale_like(config, experiment, std::move(statistics), rows);
 }
 
-void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
+void scale_like(const Config& config, const Experiment& experiment, Statistics statistics,
                 Dataset& rows) {
   const ObjectiveSettings& settings = config.shared.objective;
   const bool intercept = has_intercept(settings);
-  data::scale_columns(rows, statistics, settings.scale, intercept,
+  data::scale_columns(rows, std::move(statistics), settings.scale, intercept,
                       intercept ? settings.l2 / experiment.objective->loss_curvature : 0);
 }
 

@@ -68,11 +68,11 @@ void use_book(Experiment& experiment, const Settings& settings, const Book& book
 bool misses_data_of(const Config& config, std::uint32_t node);
 
 // Scales the columns of an experiment and adds an intercept, as the settings say.
-void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
+void scale_columns(const Config& config, Experiment& experiment, Statistics statistics);
 // The same for the parts of other nodes, and for further rows of a common file.
-void scale_columns(const Config& config, const Experiment& experiment, const Statistics& statistics,
+void scale_columns(const Config& config, const Experiment& experiment, Statistics statistics,
                    Dataset& rows);
-void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
+void scale_like(const Config& config, const Experiment& experiment, Statistics statistics,
                 Dataset& rows);
 
 // Reads the test data before the run, so that a mistake is not reported after it.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -10,7 +11,7 @@ namespace starling::experiment {
 
 // How a model sees a row: (a - mean) / deviation, column by column. Both are empty: as it is.
 struct InputScaling {
-  std::vector<double> mean, deviation;
+  std::span<const double> mean, deviation;
 };
 
 // Where a tensor of a model is in x, the vector that the nodes mix.

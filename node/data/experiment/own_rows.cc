@@ -380,8 +380,11 @@ void OwnRows::store_agreement(Checkpoints& disk) const {
 
 // --- the rows
 
-// Scaling has used up large rows. Only a change of members before the start needs them again.
+// Large rows are encoded and scaled in place. Only a change of members before the start needs them
+// again.
 Dataset OwnRows::conformed(const data::Profile& schema) {
+  if (encoded_ && encoded_->first == schema) return encoded_->second;
+  encoded_.reset();
   if (raw_.rows() == 0) {
     Dataset again = read_own_rows(config_, experiment_, self_);
     if (data::profile_of(again) != profile_as_read_)
@@ -390,7 +393,14 @@ Dataset OwnRows::conformed(const data::Profile& schema) {
     raw_ = std::move(again);
   }
   Dataset rows = raw_;
+  const bool is_in_place = std::ranges::any_of(rows.form.variables, &Variable::has_levels) &&
+                           is_large(own_files(config_, self_));
+  if (is_in_place) {
+    raw_.forget_rows();
+    experiment_.data.forget_rows();
+  }
   data::conform(rows, schema);
+  if (is_in_place) encoded_.emplace(schema, rows);
   return rows;
 }
 
@@ -423,6 +433,7 @@ void OwnRows::begin() {
   if (warn_) std::ranges::for_each(differences_, warn_);
   if (warn_) std::ranges::for_each(experiment_.data.notes, warn_);
   raw_.forget_rows();
+  encoded_.reset();
   experiment_.data.forget_rows();
   round_.reset();
   of_run_ = {};
@@ -434,6 +445,7 @@ LocalObjective& OwnRows::local() {
     experiment_.data = conformed(agreed_.schema);
     experiment_.data.notes.clear();                               // the log has them
     if (is_large(own_files(config_, self_))) raw_.forget_rows();  // so they are scaled in place
+    encoded_.reset();
     scale_columns(config_, experiment_, totals_.statistics(agreed_.schema.rows));
     local_ = make_objective(config_, experiment_, self_);
   }

@@ -99,7 +99,8 @@ class OwnRows final : public StatedRows {
   const std::optional<KeyBook> keys_;
   const std::function<void(const std::string&)> warn_;
   std::string profile_;  // the statement that follows the heading; empty: it has been given
-  Dataset raw_;          // without rows once the run begins, or large ones are scaled
+  Dataset raw_;          // without rows once the run begins, or large ones are changed
+  std::optional<std::pair<Profile, Dataset>> encoded_;  // instead of the rows of a large table
   const Profile profile_as_read_;
   const RowsMark mark_;
   std::exception_ptr private_classes_;  // null: the classes may leave this host

@@ -66,8 +66,7 @@ std::vector<double> with_own_statistics(const Settings& settings, const LocalObj
 
 // The coefficients or layers in x.
 void add_parameters(Model& model, const Config& config, const Experiment& experiment,
-                    const LocalObjective& local, const std::vector<double>& x,
-                    const InputScaling& scaling) {
+                    const LocalObjective& local, const std::vector<double>& x) {
   const Dataset& data = experiment.data;
   const std::string full = with_statistics_in_x(model.settings);
   const std::vector<double> longer =
@@ -81,7 +80,7 @@ void add_parameters(Model& model, const Config& config, const Experiment& experi
   const std::uint64_t outputs = model.objective == "softmax" ? data.classes : 1;
   if (model.tensors.size() == 1)
     model.tensors.push_back({"intercept", {outputs}, std::vector<double>(outputs, 0.0)});
-  change_scaling(model.tensors[0], model.tensors[1], scaling, {});
+  change_scaling(model.tensors[0], model.tensors[1], {data.mean, data.deviation}, {});
   if (model.objective == "softmax")
     subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
   if (experiment.objective->survival) model.tensors[1].values = {0};
@@ -104,16 +103,15 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
   model.scale = settings.scale;
   model.missing = settings.missing;
 
-  InputScaling scaling{data.mean, data.deviation};
   if (!x.empty()) {
     store_table(model, data.form, table_options(settings));
-    add_parameters(model, config, experiment, local, x, scaling);
+    add_parameters(model, config, experiment, local, x);
   }
   const auto add = [&](const char* name, std::vector<double> values) {
     if (!values.empty()) model.tensors.push_back({name, {values.size()}, std::move(values)});
   };
-  add("training.mean", std::move(scaling.mean));
-  add("training.deviation", std::move(scaling.deviation));
+  add("training.mean", data.mean);
+  add("training.deviation", data.deviation);
   add("training.fill", data.fill);
   return model;
 }
@@ -145,8 +143,11 @@ void write_trained_model(const std::string& path, const Config& config,
   if (linear(model.objective)) add_fit(model, config.shared, experiment, wide, progress, members);
   std::vector<Real> rescaled;
   if (predicts) {
-    const std::vector<double> changed = round_scaling(experiment.study, model, std::move(wide));
-    rescaled.assign(changed.begin(), changed.end());
+    wide = round_scaling(experiment.study, model, std::move(wide));
+    if constexpr (std::is_same_v<Real, double>)
+      rescaled = std::move(wide);
+    else
+      rescaled.assign(wide.begin(), wide.end());
   }
   if (!rescaled.empty()) x = rescaled;
   write_model(path, model, TensorView::of("x", x));
@@ -166,7 +167,7 @@ bool undo_rounding(const std::string& path, const Config& config, const Dataset&
   if (config.local.data.empty() || config.shared.synchrony.contacts() ||
       !(linear(kind) || kind == "mlp"))
     return false;
-  const Model model = read_model(path);
+  const Model model = read_model(path, "training.");
   const ModelTensor *mean = model.find("training.mean"),
                     *deviation = model.find("training.deviation");
   if (!mean || !deviation || mean->values.size() != data.mean.size() ||
@@ -175,7 +176,9 @@ bool undo_rounding(const std::string& path, const Config& config, const Dataset&
   const auto places =
       tensors_in_x(kind, model.settings, model.inputs, model.classes.size(), x.size());
   ModelTensor weight = read_tensor(places[0], x);
-  ModelTensor bias = places.size() > 1 ? read_tensor(places[1], x) : model.tensor("intercept");
+  ModelTensor bias = places.size() > 1
+                         ? read_tensor(places[1], x)
+                         : ModelTensor{"", {}, std::vector<double>(x.size() / model.inputs)};
   change_scaling(weight, bias, {mean->values, deviation->values}, {data.mean, data.deviation});
   write_tensor(places[0], weight, x);
   if (places.size() > 1) write_tensor(places[1], bias, x);
@@ -276,7 +279,8 @@ class Conversion {
     }
     // The first layer of a cnn keeps its weights: beyond the border of an image there is no mean.
     if (is_linear || settings_.kind == "mlp")
-      change_scaling(tensors[0], tensors[1], is_linear ? InputScaling{} : old_scaling(),
+      change_scaling(tensors[0], tensors[1],
+                     {old_scaling("training.mean"), old_scaling("training.deviation")},
                      {data_.mean, data_.deviation});
     if (settings_.kind == "softmax") subtract_mean(tensors[1].values, fresh_classes_);
     for (std::size_t k = 0; k < places.size(); ++k) write_tensor(places[k], tensors[k], x);
@@ -288,11 +292,12 @@ class Conversion {
                       why);
   }
 
-  InputScaling old_scaling() const {
-    const ModelTensor *mean = model_.find("training.mean"),
-                      *deviation = model_.find("training.deviation");
-    if (!mean || !deviation) return {};
-    return {select(*mean, 0, columns_).values, select(*deviation, 0, columns_).values};
+  // Coefficients are stored without their scaling.
+  std::vector<double> old_scaling(const char* name) const {
+    if (linear(settings_.kind) || !model_.find("training.mean") ||
+        !model_.find("training.deviation"))
+      return {};
+    return select(model_.tensor(name), 0, columns_).values;
   }
 
   // The tensors of the model for these places, with the columns and classes of the run.

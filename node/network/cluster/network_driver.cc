@@ -116,6 +116,7 @@ NetworkDriver::NetworkDriver(Network& network, Transport& transport)
 NetworkDriver::~NetworkDriver() {
   if (!thread_.joinable()) return;
   stop_ = true;
+  ends_.release();
   transport_.wake();
   thread_.join();
 }
@@ -139,8 +140,7 @@ void NetworkDriver::unlock(Lock& lock) {
 }
 
 void NetworkDriver::background_poll() {
-  while (!stop_) {
-    std::this_thread::sleep_for(kCheckEvery);
+  while (!ends_.try_acquire_for(kCheckEvery)) {
     std::unique_lock own(mutex_, std::try_to_lock);
     if (!own.owns_lock()) continue;
     if (transport_.now().count() - last_use_ < Instant(kAbsent).count()) continue;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <semaphore>
 #include <thread>
 
 #include "node/network/transport/transport.h"
@@ -58,6 +59,7 @@ class NetworkDriver {
   Transport& transport_;
   std::mutex mutex_;
   std::atomic<bool> wanted_{false}, stop_{false};
+  std::binary_semaphore ends_{0};
   std::atomic<std::int64_t> last_use_{0};
   std::unique_ptr<GradientExecutor> gradients_;
   const std::function<Instant()> time_unlocked_;

@@ -1,5 +1,7 @@
 #include "node/studies/data/rows_digest.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <bit>
 #include <cctype>
@@ -49,15 +51,14 @@ class RowHash {
       : data_(data), is_dense_(data.dense()), label_(word_of_name("label"), &data.class_names) {
     for (const Variable& variable : data.form.variables)
       variables_.emplace_back(word_of_name(variable.name), &variable.levels);
-    for (std::uint64_t j = 0; is_dense_ && variables_.empty() && j < data.columns; ++j)
-      keys_.push_back(scrambled(j + 1) | 1);
+    if (is_dense_ && variables_.empty()) narrow_.resize(data.columns);
   }
 
-  std::uint64_t of(std::uint64_t row) const {
+  std::uint64_t of(std::uint64_t row) {
     std::uint64_t sum = data_.label.empty() ? 0 : label_.of(data_.label[row]);
     if (!data_.time.empty()) sum += time_.of(data_.time[row]);
     const std::uint64_t first = data_.row_begin[row];
-    if (!keys_.empty())
+    if (!narrow_.empty())
       return scrambled(
           sum + 1 +
           (data_.narrow.empty() ? of_array(&data_.value[first]) : of_array(&data_.narrow[first])));
@@ -72,29 +73,32 @@ class RowHash {
   }
 
  private:
-  // An array has so many values that each gets only one product. Its high bits reach the low ones.
+  // An array has the same hash in each type that holds its values. Adding 0 turns -0 into 0.
   template <class Stored>
-  std::uint64_t of_array(const Stored* row) const {
-    std::uint64_t sum = 0;
-    for (std::size_t j = 0; j < keys_.size(); ++j) {
-      const auto word = std::bit_cast<std::uint64_t>(double{row[j]} + 0.0);  // -0 becomes 0
-      sum += (word ^ word >> 32) * keys_[j];
-    }
-    return sum;
+  std::uint64_t of_array(const Stored* row) {
+    float* const narrow = narrow_.data();
+    const std::size_t size = narrow_.size();
+    for (std::size_t j = 0; j < size; ++j) narrow[j] = static_cast<float>(row[j]) + 0.0F;
+    if (std::is_same_v<Stored, float> || std::equal(row, row + size, narrow))
+      return XXH3_64bits(narrow, size * sizeof(float));
+    wide_.assign(row, row + size);
+    for (double& value : wide_) value += 0.0;
+    return XXH3_64bits(wide_.data(), size * sizeof(double));
   }
 
   const Dataset& data_;
   const bool is_dense_;
   const ColumnHash label_, time_{word_of_name("time"), nullptr};
   std::vector<ColumnHash> variables_;
-  std::vector<std::uint64_t> keys_;  // of the columns of a dense array
+  std::vector<float> narrow_;  // one row of a dense array
+  std::vector<double> wide_;
 };
 
 }  // namespace
 
 std::optional<std::uint64_t> digest_of_rows(const Dataset& data) {
   constexpr std::size_t kManyDifferent = 16, kEnoughRepeated = 20;
-  const RowHash hash(data);
+  RowHash hash(data);
   std::set<std::uint64_t> different;
   std::uint64_t any_order = 0, this_order = 0;
   for (std::uint64_t row = 0; row < data.rows(); ++row) {

@@ -173,10 +173,12 @@ std::vector<double> round_scaling(const Study& study, Model& model, std::vector<
   const auto scaling = [&] {
     const ModelTensor *mean = model.find("training.mean"),
                       *deviation = model.find("training.deviation");
-    return InputScaling{mean ? mean->values : std::vector<double>(),
-                        deviation ? deviation->values : std::vector<double>()};
+    return InputScaling{mean ? mean->values : std::span<const double>(),
+                        deviation ? deviation->values : std::span<const double>()};
   };
-  const InputScaling exact = scaling();
+  const std::vector<double> means(std::from_range, scaling().mean),
+      deviations(std::from_range, scaling().deviation);
+  const InputScaling exact{means, deviations};
   for (ModelTensor& tensor : model.tensors) {
     const bool is_fill = tensor.name == "training.fill";
     const std::size_t count = tensor.name.starts_with("training.") ? tensor.values.size() : 0;

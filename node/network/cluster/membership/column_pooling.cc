@@ -43,6 +43,7 @@ std::uint64_t name_of_subtree(const Round& round, const View& view, NodeId node)
 
 template <class Work>
 auto ColumnPooling::unlocked(Lock& lock, Work work) {
+  member_.network.flush();  // so that the neighbors compute meanwhile, and not afterwards
   member_.network.heartbeats.set_busy(true);
   auto result = [&] {
     const Unlocked others_may_poll(member_.driver, lock);  // a pass over many rows takes a while

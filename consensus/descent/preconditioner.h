@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "consensus/descent/costs.h"
-#include "consensus/descent/low_rank_guess.h"
+#include "consensus/descent/low_rank.h"
 #include "consensus/descent/problem.h"
 #include "consensus/program/context.h"
 
@@ -15,25 +15,25 @@ namespace starling::descent {
 //
 // The loss of several classes does not curve along their mean, although that of each class does. So
 // these Hessians get only what differs from that mean, and give back only that.
-class HessianGuess {
+class Preconditioner {
  public:
   // From a snapshot, it has its factors again. The problem and the data must outlive it.
-  HessianGuess(const Problem& problem, const starling_data& data, Fit& fit);
-  HessianGuess(const HessianGuess&) = delete;
-  HessianGuess& operator=(const HessianGuess&) = delete;
+  Preconditioner(const Problem& problem, const starling_data& data, Fit& fit);
+  Preconditioner(const Preconditioner&) = delete;
+  Preconditioner& operator=(const Preconditioner&) = delete;
 
   // Takes the Hessians at x. It stays as it was if the rows have no finite ones there.
   //
   // Requires  a linear model other than Cox's, with all its columns.
   // Cost      two sums: of the diagonals, and of the rest with 32 bits for each entry.
   template <class Real>
-  Task<bool> renew(Context<Real>& self, GuessPlan plan, const ColumnScales& scales,
+  Task<bool> renew(Context<Real>& self, PreconditionerPlan plan, const ColumnScales& scales,
                    const Column& x);
 
   bool empty() const { return factors_.empty() && low_ranks_.empty(); }
   // Whether it would blow up the errors of a gradient that has only 16 bits.
   bool needs_all_bits() const;
-  void solve(double factor, Column& v) const;  // v <- factor guess^-1 v
+  void solve(double factor, Column& v) const;  // v <- factor preconditioner^-1 v
 
  private:
   double ridge(Index column) const;
@@ -44,30 +44,10 @@ class HessianGuess {
   const double* const penalty_;
   const Index d_, outputs_;
   // Output by output. The units give each Hessian a diagonal of 1. It is either a packed matrix, or
-  // the products of a LowRankGuess.
+  // the products of a LowRank.
   Column units_, matrices_, products_;
   std::vector<PivotedCholesky> factors_;
-  std::vector<LowRankGuess> low_ranks_;
-};
-
-// Decides when a further HessianGuess pays, by the steps that the fit has left at its present rate.
-class GuessTimer {
- public:
-  GuessTimer(const Problem& problem, const RunParameters& parameters, Fit& fit);
-  GuessTimer(const GuessTimer&) = delete;
-  GuessTimer& operator=(const GuessTimer&) = delete;
-
-  // After each step. If there is one, the next steps count as those of that guess.
-  std::optional<GuessPlan> due_guess(const Iterate& here, const Direction& next);
-
- private:
-  double steps_left(const Iterate& here) const;
-
-  const Problem& problem_;
-  const double pass_seconds_;
-  std::vector<GuessPlan> plans_;  // of the first guess and of later ones; empty: there is none
-  double guesses_ = 0;
-  Column bits_;  // log2 of the decrements since the last guess, as whole numbers
+  std::vector<LowRank> low_ranks_;
 };
 
 }  // namespace starling::descent

@@ -13,13 +13,13 @@ namespace starling::descent {
 //
 // Cost      2 d k^2 products at first, and then 2 d k for each solve().
 // Source    The Nystroem approximation: [FrangellaTroppUdell2023]. Departure: D is not uniform.
-class LowRankGuess {
+class LowRank {
  public:
   // The same on all nodes: d x k, row by row.
   static std::vector<float> probes(Index d, Index k);
 
   // products  k x d, row by row: H times each probe
-  LowRankGuess(const Column& products, const Column& ridge);
+  LowRank(const Column& products, const Column& ridge);
 
   Column solve(const Column& b) const;
 

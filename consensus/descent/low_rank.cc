@@ -1,4 +1,4 @@
-#include "consensus/descent/low_rank_guess.h"
+#include "consensus/descent/low_rank.h"
 
 #include "consensus/objectives/reproducible.h"
 
@@ -18,21 +18,21 @@ Column packed_products(const std::vector<const double*>& a, const std::vector<co
 
 }  // namespace
 
-std::vector<float> LowRankGuess::probes(Index d, Index k) {
+std::vector<float> LowRank::probes(Index d, Index k) {
   std::vector<float> signs(static_cast<std::size_t>(d * k));
   SplitMix64 random(2);
   for (float& sign : signs) sign = static_cast<float>(random.bits() & 2) - 1;
   return signs;
 }
 
-std::vector<const double*> LowRankGuess::rows_of(const Column& matrix) const {
+std::vector<const double*> LowRank::rows_of(const Column& matrix) const {
   std::vector<const double*> rows;
   for (Index first = 0; first < matrix.size(); first += d_) rows.push_back(&matrix[first]);
   return rows;
 }
 
 // With Y = H W for the probes W, and W^T Y = L L^T, B is Y L^-T.
-LowRankGuess::LowRankGuess(const Column& products, const Column& ridge) : d_(ridge.size()) {
+LowRank::LowRank(const Column& products, const Column& ridge) : d_(ridge.size()) {
   constexpr double kLeastPivot = 1e-5;  // of the largest; the products are from float32
   constexpr double kLeastRest = 1e-3;
   const Index k = products.size() / d_;
@@ -57,7 +57,7 @@ LowRankGuess::LowRankGuess(const Column& products, const Column& ridge) : d_(rid
 }
 
 // By the identity of Woodbury.
-Column LowRankGuess::solve(const Column& b) const {
+Column LowRank::solve(const Column& b) const {
   const std::vector<const double*> rows = rows_of(basis_);
   const auto width = static_cast<std::size_t>(d_);
   Column x = roots_.cwiseProduct(b), along(std::ssize(rows));

@@ -1,4 +1,4 @@
-#include "consensus/descent/hessian_guess.h"
+#include "consensus/descent/preconditioner.h"
 
 #include "consensus/descent/exact_sum.h"
 #include "consensus/objectives/sampled_hessian.h"
@@ -15,7 +15,7 @@ Column as_column(const std::vector<Number>& values) {
 
 }  // namespace
 
-HessianGuess::HessianGuess(const Problem& problem, const starling_data& data, Fit& fit)
+Preconditioner::Preconditioner(const Problem& problem, const starling_data& data, Fit& fit)
     : problem_(problem), penalty_(data.penalty), d_(problem.columns()), outputs_(problem.outputs) {
   fit.keep("guess.units", units_);
   fit.keep("guess.matrices", matrices_);
@@ -23,12 +23,12 @@ HessianGuess::HessianGuess(const Problem& problem, const starling_data& data, Fi
   if (units_.size() == problem.dimension) find_factors();
 }
 
-double HessianGuess::ridge(Index column) const {
+double Preconditioner::ridge(Index column) const {
   return problem_.l2 * (penalty_ ? penalty_[column] : 1);
 }
 
 // The shift covers what the sum has rounded away.
-void HessianGuess::find_factors() {
+void Preconditioner::find_factors() {
   constexpr double kLeastShift = 1e-6, kGrowth = 10;
   factors_.clear();
   low_ranks_.clear();
@@ -48,15 +48,14 @@ void HessianGuess::find_factors() {
   }
 }
 
-// A level of a table has enough rows to hide each of them, but might have only one in a sample.
 template <class Real>
-Task<bool> HessianGuess::renew(Context<Real>& self, GuessPlan plan, const ColumnScales& scales,
-                               const Column& x) {
+Task<bool> Preconditioner::renew(Context<Real>& self, PreconditionerPlan plan,
+                                 const ColumnScales& scales, const Column& x) {
   constexpr double kExponentOfUnits = 3, kExponentOfProducts = 8;
   const DataRows rows(self.data());
   const double share = self.share(self.rank()), count = static_cast<double>(rows.count());
   const SampledHessians own(rows, problem_.loss(), problem_.l2, x.data(),
-                            self.cell_limits().has_cells ? count : plan.sampled_rows(count, share));
+                            plan.sampled_rows(count, share), self.cell_limits().has_cells);
   const bool is_whole = plan.is_whole();
   const Index d = d_, size = is_whole ? packed_size(d) : d * static_cast<Index>(plan.rank());
   const Column scale =
@@ -66,11 +65,11 @@ Task<bool> HessianGuess::renew(Context<Real>& self, GuessPlan plan, const Column
   for (Index c = 0; c < outputs_; ++c) {
     const auto output = static_cast<std::size_t>(c);
     auto matrix = rest.values.segment(c * size, size);
-    if (is_whole) matrix = packed_from(as_column(own.whole(output)), d);
+    if (rows.sparse()) matrix = packed_from(as_column(own.of_sparse_rows(output)), d);
     diagonal.values.segment(c * d, d) =
-        is_whole ? packed_diagonal(matrix, d)
-                 : Column(as_column(own.diagonal(output)) +
-                          Column::NullaryExpr(d, [&](Index j) { return ridge(j); }));
+        rows.sparse() ? packed_diagonal(matrix, d)
+                      : Column(as_column(own.diagonal(output)) +
+                               Column::NullaryExpr(d, [&](Index j) { return ridge(j); }));
   }
   diagonal.values = share * diagonal.values.cwiseQuotient(scale);
   std::vector<Summand*> parts(1, &diagonal);
@@ -79,13 +78,16 @@ Task<bool> HessianGuess::renew(Context<Real>& self, GuessPlan plan, const Column
 
   Column units = diagonal.values.cwiseProduct(scale).unaryExpr(
       [](double entry) { return entry > 0 ? 1 / std::sqrt(entry) : 1; });
-  const std::vector<float> probes = LowRankGuess::probes(d, is_whole ? 0 : size / d);
+  const std::vector<float> probes = LowRank::probes(d, is_whole ? 0 : size / d);
   for (Index c = 0; c < outputs_; ++c) {
     auto matrix = rest.values.segment(c * size, size);
-    if (is_whole)
+    const auto output = static_cast<std::size_t>(c);
+    if (rows.sparse())
       scale_packed(matrix, units.segment(c * d, d));
+    else if (is_whole)
+      matrix = as_column(own.packed(output, &units[c * d]));
     else
-      matrix = as_column(own.times(static_cast<std::size_t>(c), &units[c * d], probes));
+      matrix = as_column(own.times(output, &units[c * d], probes));
   }
   rest.values *= share;
   parts[0] = &rest;
@@ -101,14 +103,14 @@ Task<bool> HessianGuess::renew(Context<Real>& self, GuessPlan plan, const Column
   co_return true;
 }
 
-bool HessianGuess::needs_all_bits() const {
-  constexpr double kLeastPivot = 1e-3;  // as in a LowRankGuess
+bool Preconditioner::needs_all_bits() const {
+  constexpr double kLeastPivot = 1e-3;  // as in a LowRank
   return std::ranges::any_of(
       factors_, [&](const PivotedCholesky& factor) { return factor.pivot(d_ - 1) < kLeastPivot; });
 }
 
 // Subtracts the mean over the classes of each column, and returns these means.
-Column HessianGuess::take_class_means(Column& v) const {
+Column Preconditioner::take_class_means(Column& v) const {
   Column means = Column::Zero(d_);
   for (Index j = 0; outputs_ > 1 && j < d_; ++j) {
     for (Index c = 0; c < outputs_; ++c)
@@ -119,7 +121,7 @@ Column HessianGuess::take_class_means(Column& v) const {
 }
 
 // The class means, which a start may have, move by the scaled columns alone.
-void HessianGuess::solve(double factor, Column& v) const {
+void Preconditioner::solve(double factor, Column& v) const {
   const Column means = take_class_means(v);
   for (Index c = 0; c < outputs_; ++c) {
     const auto output = static_cast<std::size_t>(c);
@@ -133,55 +135,9 @@ void HessianGuess::solve(double factor, Column& v) const {
   for (Index k = 0; k < v.size(); ++k) v[k] = factor * (v[k] + means[k / outputs_]);
 }
 
-GuessTimer::GuessTimer(const Problem& problem, const RunParameters& parameters, Fit& fit)
-    : problem_(problem), pass_seconds_(pass_seconds(parameters.constants.size)) {
-  if (!problem.linear || problem.survival || !problem.smooth() || problem.is_narrowed()) return;
-  for (const bool is_first : {true, false})
-    if (const GuessPlan plan(parameters.constants.size, static_cast<double>(problem.outputs),
-                             parameters.matrix.graph.nodes(), is_first);
-        plan.rank() > 0)
-      plans_.push_back(plan);
-  if (plans_.empty()) return;
-  fit.keep("guess.count", guesses_);
-  fit.keep("guess.bits", bits_);
-}
-
-// The decrement of L-BFGS goes up and down, so the least of each half of the steps counts. The
-// first steps are always fast, and are left out. std::log may round differently on other hosts.
-double GuessTimer::steps_left(const Iterate& here) const {
-  constexpr double kLeastBitsGained = 0.5, kMarginOfProof = 100;
-  const Index span = bits_.size() / 3;
-  const double now = bits_.tail(span).minCoeff();
-  const double before = bits_.head(bits_.size() - span).minCoeff();
-  const double target = std::ilogb(problem_.tolerance / kMarginOfProof * here.size);
-  return (now - target) / std::max(before - now, kLeastBitsGained) * static_cast<double>(span);
-}
-
-// A cheap guess is taken at once. A costly one waits until the rate is known, and a repeated one
-// until the steps have cost more than the guesses. Least squares has the same Hessian everywhere.
-std::optional<GuessPlan> GuessTimer::due_guess(const Iterate& here, const Direction& next) {
-  constexpr double kCheap = 8, kLeastSteps = 6, kShareToWait = 0.25, kStepsWithGuess = 15;
-  if (plans_.empty() || !std::isnormal(next.decrement) || !std::isnormal(here.size)) return {};
-  const GuessPlan& plan = guesses_ == 0 ? plans_.front() : plans_.back();
-  const double of_lower_rank = plan.rank() > plans_.front().rank() ? 1 : 0;
-  const double earlier = guesses_ - of_lower_rank, cost = plan.seconds() / pass_seconds_;
-  if (earlier > 0 && problem_.quadratic()) return {};
-  bits_.conservativeResize(bits_.size() + 1);
-  bits_[bits_.size() - 1] = std::ilogb(next.decrement);
-  const double wait = std::max(kLeastSteps, std::max(earlier * earlier, kShareToWait) * cost);
-  const bool is_cheap = guesses_ == 0 && cost <= kCheap && bits_.size() > 1 &&
-                        next.decrement > std::sqrt(problem_.tolerance) * here.size;
-  if (!is_cheap && (static_cast<double>(bits_.size()) < wait ||
-                    steps_left(here) < (1 + earlier) * (cost + kStepsWithGuess)))
-    return {};
-  ++guesses_;
-  bits_.resize(0);
-  return plan;
-}
-
-template Task<bool> HessianGuess::renew(Context<float>&, GuessPlan, const ColumnScales&,
-                                        const Column&);
-template Task<bool> HessianGuess::renew(Context<double>&, GuessPlan, const ColumnScales&,
-                                        const Column&);
+template Task<bool> Preconditioner::renew(Context<float>&, PreconditionerPlan, const ColumnScales&,
+                                          const Column&);
+template Task<bool> Preconditioner::renew(Context<double>&, PreconditionerPlan, const ColumnScales&,
+                                          const Column&);
 
 }  // namespace starling::descent
