@@ -44,6 +44,16 @@ bool is_proven(const Problem& problem, const starling_data& data, const Iterate&
   return gap <= share / (1 + share) * value;  // the target is a share of F*
 }
 
+bool may_end_by_proof(const Problem& problem, const starling_data& data, const Iterate& here,
+                      const Direction& next, double slack) {
+  constexpr double kWorthALook = 10;  // the decrement, as a multiple of the target
+  return problem.confirms && !problem.is_small && !problem.stop.names_target() &&
+         problem.penalized() &&
+         next.decrement <=
+             kWorthALook * problem.tolerance * (here.value + problem.penalty(here, next)) &&
+         is_proven(problem, data, here, slack);
+}
+
 double gap_by_digits(const Problem& problem, double square) {
   // A gradient with a rounding error of 4e-15, or 1e-8 in float32, gets a tenth of the target.
   return square / problem.by_precision(1.6e-20, 1e-11);

@@ -26,6 +26,11 @@ double gap_by_penalty(const Problem& problem, const starling_data& data, const I
 bool is_proven(const Problem& problem, const starling_data& data, const Iterate& here,
                double slack = 1);
 
+// Whether L-BFGS may end here, before its own rule says so. A small fit goes on to all digits, and
+// so does one with a target for the gradient.
+bool may_end_by_proof(const Problem& problem, const starling_data& data, const Iterate& here,
+                      const Direction& next, double slack = 1);
+
 // By the digits of the data. Where columns agree in nearly all of them, the gradient is only
 // rounding, and so is whatever a fit could gain from their difference.
 //

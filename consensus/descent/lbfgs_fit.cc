@@ -84,13 +84,10 @@ Task<bool> LbfgsFit<Real>::use_all_bits() {
 
 template <class Real>
 void LbfgsFit<Real>::look_for_proof(bool has_moved) {
-  constexpr double kNear = 1e5;       // times the target
-  constexpr double kWorthALook = 10;  // the decrement, in the same unit
+  constexpr double kNear = 1e5;  // times the target
   const Problem& problem = f.problem();
   if (!problem.confirms) return;
-  if (fit.verdict == Fit::Verdict::running && !problem.is_small && !problem.stop.names_target() &&
-      problem.penalized() && next.decrement <= kWorthALook * problem.tolerance * fit.value &&
-      is_proven(problem, data_, here)) {
+  if (fit.verdict == Fit::Verdict::running && may_end_by_proof(problem, data_, here, next)) {
     stop.accept(here, next);
     fit.is_confirmed = true;
     return;

@@ -1,17 +1,20 @@
 #include "consensus/descent/tracked_fit.h"
 
+#include "consensus/descent/gap_bound.h"
+
 namespace starling::descent {
 
 namespace {
 
 // Lengths of steps, in the scales of the columns.
 constexpr double kFirstLength = 0.01, kFirstGrowth = 100, kGrowth = 2, kCut = 4;
-constexpr double kMostBend = 4;      // of one node, relative to what the whole step promises
-constexpr double kProgress = 0.9;    // of the least slope so far
-constexpr double kPatience = 20;     // steps without a sign of progress
-constexpr double kSteep = 1000;      // times the least slope: no point to begin again from
-constexpr double kMostRemedies = 8;  // without a better point
-constexpr double kCaution = 10;      // by which a decrement may be too small
+constexpr double kMostBend = 4;         // of one node, relative to what the whole step promises
+constexpr double kProgress = 0.9;       // of the least slope so far
+constexpr double kPatience = 20;        // steps without a sign of progress
+constexpr double kSteep = 1000;         // times the least slope: no point to begin again from
+constexpr double kMostRemedies = 8;     // without a better point
+constexpr double kCaution = 10;         // by which a decrement may be too small
+constexpr double kShareOfTarget = 0.5;  // for a proof; the rest is for the error of the trackers
 constexpr int kMostDoublings = 3;
 
 // Flags, beside the veto. Each says that some node ...
@@ -84,6 +87,9 @@ bool TrackedFit<Real>::is_stalled() const {
 template <class Real>
 std::uint32_t TrackedFit<Real>::judge() {
   if (vetoes_ == 0) rule_.judge(here, direction_);
+  if (fit_.verdict == Fit::Verdict::running &&
+      may_end_by_proof(problem_, self_.data(), here, direction_, kShareOfTarget))
+    rule_.accept(here, direction_);
   if (is_stalled() && fit_.verdict == Fit::Verdict::running) {
     Direction at_best = direction_;
     at_best.decrement = kCaution * std::max(best_decrement_, -height_);

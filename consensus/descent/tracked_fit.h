@@ -14,7 +14,8 @@ namespace starling::descent {
 //   length   The first step is short. Each further one may at most double, and halves after a step
 //            that has led up.
 //   veto     A node whose loss rises far above its tangent makes all try a shorter step.
-//   end      The fit has converged if the StoppingRule of every node says so.
+//   end      The fit has converged if the StoppingRule of every node says so, or the penalty
+//            proves it for its tracked gradient. Only the check that follows confirms that.
 //   remedy   If the nodes neither find a smaller slope nor come down for 20 steps, they go back to
 //            their best point, forget their pairs, and mix twice as long. After several remedies
 //            in vain, the fit fails.

@@ -140,7 +140,13 @@ void add(const double* const* rows, std::size_t count, std::size_t columns, cons
 
 void widen(const float* row, std::size_t columns, const double* mean, const double* factor,
            double* out) {
-  for (std::size_t j = 0; j < columns; ++j) out[j] = (row[j] - mean[j]) * factor[j];
+  constexpr std::size_t kAhead = 1024;  // values; the processor does not look into the next page
+  std::size_t j = 0;
+  for (; j + kLanes <= columns; j += kLanes) {
+    __builtin_prefetch(row + j + kAhead, 0, 2);
+    store<kLanes>(out + j, centered<kLanes>(row, mean, j) * at<kLanes>(factor + j));
+  }
+  for (; j < columns; ++j) out[j] = (row[j] - mean[j]) * factor[j];
 }
 
 // Calls visit for strips of classes: as wide as a register, then half as wide, and so on.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <ranges>
 
 #include "consensus/kernels/product.h"
 #include "consensus/objectives/row_basis.h"
@@ -96,6 +97,15 @@ class RowPass {
               scores_[r * outputs_ + c] * scores_[r * outputs_ + e];
   }
 
+  // The rows of a block are in the cache for their second use, so the memory has time for the next.
+  static void prefetch(const DataRows::Entries& a, std::uint64_t ahead) {
+    constexpr std::size_t kLineValues = 8;
+    for (std::size_t k = ahead; k < ahead + a.size; k += kLineValues) {
+      __builtin_prefetch(a.value + k, 0, 2);
+      __builtin_prefetch(a.column + k, 0, 2);
+    }
+  }
+
   void add_sparse(std::uint64_t first, std::size_t count) {
     const double* const x = stored_x_.empty() ? wanted_.x : stored_x_.data();
     for (std::size_t r = 0; r < count; ++r) {
@@ -106,13 +116,20 @@ class RowPass {
         row_blocks().entry_scores(a.column, a.value, a.size, x, outputs_, &scores_[r * outputs_]);
     }
     add_losses(first, count);
+    double* const gradient = sums_.gradient.data();
+    const std::uint64_t ahead =
+        rows_.data().row_begin[first + count] - rows_.data().row_begin[first];
     for (std::size_t r = 0; r < count; ++r) {
+      prefetch(rows_.entries(first + r), ahead);
       const DataRows::Entries a = wide_ ? entries_in_basis(first + r) : rows_.entries(first + r);
       if (outputs_ > 1)
         row_blocks().entry_outer(a.column, a.value, a.size, &scores_[r * outputs_], outputs_,
-                                 sums_.gradient.data());
-      for (std::size_t k = 0; outputs_ == 1 && k < a.size; ++k)
-        sums_.gradient[a.column[k]] += scores_[r] * a.value[k];
+                                 gradient);
+      else
+        for (const double slope = scores_[r];
+             const auto [j, value] :
+             std::views::zip(std::span(a.column, a.size), std::span(a.value, a.size)))
+          gradient[j] += slope * value;
       for (std::size_t pair = 0; pair < pairs_; ++pair)
         add_square(a, second_[pair * kBlock + r], block(pair));
     }

@@ -155,10 +155,11 @@ std::vector<SampleRows> shards_of(NodeId nodes, std::uint64_t rows, std::uint32_
 
 constexpr std::uint32_t kWide = 700'000;
 
-// Its vectors keep the unused columns. Gossip has no working sets, which l1 would bring.
+// Its vectors keep the unused columns. A box rules out the working sets, which l1 would bring.
 Cluster with_all_columns(double l1) {
-  Cluster cluster(shards_of(1, 2000, kWide), l1 > 0 ? "gossip_lbfgs" : "lbfgs", l1 > 0 ? 0 : 0.003,
-                  l1);
+  Cluster cluster(shards_of(1, 2000, kWide), "lbfgs", l1 > 0 ? 0 : 0.003, l1);
+  const std::vector<double> far(cluster.shards[0].columns, INFINITY), low(far.size(), -INFINITY);
+  if (l1 > 0) cluster.parameters.nonsmooth.box = std::make_shared<Box>(Box{low, far});
   cluster.parameters.constants.size.sparse = false;
   cluster.parameters.fit.stop.gradient_norm = 1e-7;
   return cluster;
@@ -227,6 +228,7 @@ TEST(WideFit, ResumesFromMorePairsThanItKeeps) {
     ASSERT_EQ(states_named(large, "fit.s."), 8U);
     cluster.parameters.constants.size.gradient_work = work;
     cluster.settings.stop.steps = 1000;
+    cluster.parameters.nonsmooth.box = nullptr;  // the snapshot has no working set
     const auto again = cluster.start();
     again->runner(0).resume(std::move(large));
     std::size_t most = 0;

@@ -132,10 +132,9 @@ class Steps(unittest.TestCase):
             alone = simulate({**keys, "topology.nodes": 1})["steps"]  # it rounds nothing
             sums = simulate({**keys, "topology.nodes": 5})
             self.assertLess(sums["mixing"]["sums"]["count"], 1.3 * alone + 8, term)
-            keys["algorithm.kind"] = "gossip"  # it goes on after the proof of the target
-            alone = simulate({**keys, "topology.nodes": 1})["steps"]
             for graph in "ring", "base_graph":
-                gossip = simulate({**keys, "topology.nodes": 5, "topology.kind": graph})
+                gossip = simulate({**keys, "topology.nodes": 5, "topology.kind": graph,
+                                   "algorithm.kind": "gossip"})
                 self.assertLess(gossip["steps"], 1.5 * alone + 5, (term, graph))
                 self.assertNotIn("remedies", gossip["mixing"], (term, graph))
 

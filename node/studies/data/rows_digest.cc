@@ -73,17 +73,15 @@ class RowHash {
   }
 
  private:
-  // An array has the same hash in each type that holds its values. Adding 0 turns -0 into 0.
-  template <class Stored>
-  std::uint64_t of_array(const Stored* row) {
-    float* const narrow = narrow_.data();
-    const std::size_t size = narrow_.size();
-    for (std::size_t j = 0; j < size; ++j) narrow[j] = static_cast<float>(row[j]) + 0.0F;
-    if (std::is_same_v<Stored, float> || std::equal(row, row + size, narrow))
-      return XXH3_64bits(narrow, size * sizeof(float));
-    wide_.assign(row, row + size);
-    for (double& value : wide_) value += 0.0;
-    return XXH3_64bits(wide_.data(), size * sizeof(double));
+  // An array has the same hash in each type that holds its values.
+  std::uint64_t of_array(const float* row) const {
+    return XXH3_64bits(row, data_.columns * sizeof(float));
+  }
+  std::uint64_t of_array(const double* row) {
+    const std::span values(row, data_.columns);
+    std::ranges::transform(values, narrow_.begin(), [](double a) { return static_cast<float>(a); });
+    return std::ranges::equal(values, narrow_) ? of_array(narrow_.data())
+                                               : XXH3_64bits(row, values.size_bytes());
   }
 
   const Dataset& data_;
@@ -91,7 +89,6 @@ class RowHash {
   const ColumnHash label_, time_{word_of_name("time"), nullptr};
   std::vector<ColumnHash> variables_;
   std::vector<float> narrow_;  // one row of a dense array
-  std::vector<double> wide_;
 };
 
 }  // namespace
