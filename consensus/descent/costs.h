@@ -23,11 +23,11 @@ inline double cholesky_seconds(double d) { return d * d * d / 6 / kCholeskyRate;
 // Whether a pass takes a millisecond or more.
 inline bool has_costly_passes(const ProblemSize& size) { return size.gradient_work >= 1 << 22; }
 
-// A preconditioner of the Hessian of a smooth linear model (preconditioner.h), for each of its outputs.
+// The size and the cost of a Preconditioner, with a matrix for each output of a linear model.
 class PreconditionerPlan {
  public:
-  // A wide, dense model first tries a low rank, unless the whole matrix is cheap. A simulation holds
-  // the preconditioners of all nodes.
+  // A wide, dense model first tries a low rank, unless the whole matrix is cheap. A simulation
+  // holds the preconditioners of all nodes.
   PreconditionerPlan(const ProblemSize& size, double outputs, double nodes, bool is_first)
       : size_(size),
         outputs_(outputs),

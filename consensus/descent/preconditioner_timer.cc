@@ -28,8 +28,8 @@ double PreconditionerTimer::steps_left(const Iterate& here) const {
   return (now - target) / std::max(before - now, kLeastBitsGained) * static_cast<double>(span);
 }
 
-// A cheap preconditioner is taken at once. A costly one waits until the rate is known, and a repeated one
-// until the steps have cost more than the preconditioners. Least squares has the same Hessian everywhere.
+// A cheap one is taken at once. A costly one waits until the rate is known, and a repeated one
+// until the steps have cost more than the others. Least squares has the same Hessian everywhere.
 std::optional<PreconditionerPlan> PreconditionerTimer::due_plan(const Iterate& here,
                                                                 const Direction& next) {
   constexpr double kLeastSteps = 6, kShareToWait = 0.25, kStepsAfterIt = 15;

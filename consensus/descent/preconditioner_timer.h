@@ -8,7 +8,7 @@
 
 namespace starling::descent {
 
-// Decides when a further Preconditioner pays, by the steps that the fit has left at its present rate.
+// Decides when a new Preconditioner pays, by the steps that the fit has left at its present rate.
 class PreconditionerTimer {
  public:
   PreconditionerTimer(const Problem& problem, const RunParameters& parameters, Fit& fit);
@@ -23,8 +23,7 @@ class PreconditionerTimer {
 
   const Problem& problem_;
   const double pass_seconds_;
-  std::vector<PreconditionerPlan>
-      plans_;  // of the first preconditioner and of later ones; empty: there is none
+  std::vector<PreconditionerPlan> plans_;  // of the first one and of later ones; empty: none
   double renewals_ = 0;
   Column bits_;  // log2 of the decrements since the last preconditioner, as whole numbers
 };

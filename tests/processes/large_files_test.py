@@ -121,6 +121,23 @@ class Fits(unittest.TestCase):
     def test_gossip_has_narrow_rows_too(self):
         self.check([17], **{"algorithm.kind": "gossip"})
 
+    def test_gossip_reaches_the_target_although_it_ends_at_its_proof(self):
+        self.check([0, 1, 5], **{"algorithm.kind": "gossip_lbfgs"})
+
+    def test_a_copy_of_an_array_is_refused_also_in_float32(self):
+        folder, draw = scratch(self), np.random.default_rng(1)
+        rows, labels = draw.normal(size=(NODES, 200, 5)), draw.normal(size=(NODES, 200))
+        (folder / "run.toml").write_text(toml({
+            "shared.topology.nodes": NODES, "shared.objective.kind": "least_squares",
+            "local.data": "x{id}.npy", "local.labels": "y{id}.npy"}), "utf-8")
+        for sources, code in ((0, 1, 2), 0), ((1, 1, 2), 2):
+            for node, source in enumerate(sources):
+                np.save(folder / f"x{node}.npy", rows[source].astype("f8" if node else "f4"))
+                np.save(folder / f"y{node}.npy", labels[source].astype("f8" if node else "f4"))
+            done = run("starling-sim", "--config", folder / "run.toml")
+            self.assertEqual(done.returncode, code, done.stderr)
+        self.assertIn("the nodes 0 and 1 have the same rows", done.stderr)
+
     @label("slow")
     def test_many(self):
         self.check(range(100, 220))

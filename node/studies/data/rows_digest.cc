@@ -55,13 +55,11 @@ class RowHash {
   }
 
   std::uint64_t of(std::uint64_t row) {
-    std::uint64_t sum = data_.label.empty() ? 0 : label_.of(data_.label[row]);
-    if (!data_.time.empty()) sum += time_.of(data_.time[row]);
+    const double label = data_.label.empty() ? 0 : data_.label[row];
     const std::uint64_t first = data_.row_begin[row];
-    if (!narrow_.empty())
-      return scrambled(
-          sum + 1 +
-          (data_.narrow.empty() ? of_array(&data_.value[first]) : of_array(&data_.narrow[first])));
+    if (!narrow_.empty()) return scrambled(label_.of(static_cast<float>(label)) + of_array(first));
+    std::uint64_t sum = data_.label.empty() ? 0 : label_.of(label);
+    if (!data_.time.empty()) sum += time_.of(data_.time[row]);
     for (std::uint64_t k = first; k < data_.row_begin[row + 1]; ++k) {
       const std::uint64_t j = is_dense_ ? k - first : data_.column[k];
       if (j >= variables_.size())
@@ -73,15 +71,13 @@ class RowHash {
   }
 
  private:
-  // An array has the same hash in each type that holds its values.
-  std::uint64_t of_array(const float* row) const {
-    return XXH3_64bits(row, data_.columns * sizeof(float));
-  }
-  std::uint64_t of_array(const double* row) {
-    const std::span values(row, data_.columns);
-    std::ranges::transform(values, narrow_.begin(), [](double a) { return static_cast<float>(a); });
-    return std::ranges::equal(values, narrow_) ? of_array(narrow_.data())
-                                               : XXH3_64bits(row, values.size_bytes());
+  // Only the digits of float32 count, because a copy of an array is often saved in that type.
+  std::uint64_t of_array(std::uint64_t first) {
+    const std::size_t bytes = std::span(narrow_).size_bytes();
+    if (!data_.narrow.empty()) return XXH3_64bits(&data_.narrow[first], bytes);
+    std::ranges::transform(std::span(&data_.value[first], data_.columns), narrow_.begin(),
+                           [](double a) { return static_cast<float>(a); });
+    return XXH3_64bits(narrow_.data(), bytes);
   }
 
   const Dataset& data_;
