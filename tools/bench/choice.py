@@ -1,7 +1,7 @@
 """Times the automatic choice beside each named method, on drawn shapes: `starling-bench choice`.
 
 Each time is that of the whole command `starling run`, for two nodes with a file each, and the
-better one of two runs.
+best of three runs.
 
 Writes  a Markdown table to stdout.
 Exits   with 1 if the methods end at different objectives.
@@ -10,6 +10,7 @@ Exits   with 1 if the methods end at different objectives.
 import dataclasses
 import json
 import math
+import os
 import pathlib
 import shutil
 import tempfile
@@ -20,6 +21,7 @@ from command import header, parser_of
 from large import Case
 from large_problems import Problem, Rows, correlated, texts
 
+ROUNDS = 3  # in turn, so that a slow moment of the machine meets all methods
 METHODS = ("auto", "newton", "lbfgs")
 MOST_VALUES, MOST_NEWTON_PRODUCTS, MOST_NEWTON_PARAMETERS = 2e7, 3e10, 2500
 CLASSES, EQUAL_OBJECTIVES, WORST_WANTED = 5, 1e-7, 1.3
@@ -79,14 +81,16 @@ def run(words: list[str]) -> int:
     with tempfile.TemporaryDirectory(prefix="starling-") as scratch:
         given.folder = pathlib.Path(scratch)
         for given.seed in range(given.seed, given.seed + given.shapes):
-            problem, seconds, objectives = drawn_problem(given.seed), {}, []
+            problem, objectives = drawn_problem(given.seed), []
+            seconds: dict[str, float] = {}
             case, chosen = Case(given, problem), ""
-            for method in METHODS:
-                if method == "newton" and is_too_large_for_newton(problem):
-                    continue
-                result = min((case.run(keys={"shared.algorithm.kind": method}) for _ in range(2)),
-                             key=lambda result: result.seconds)
-                seconds[method], chosen = result.seconds, chosen or result.name
+            methods = [name for name in METHODS
+                       if name != "newton" or not is_too_large_for_newton(problem)]
+            os.sync()  # or the first runs would wait for the disk to take the new files
+            for method in methods * ROUNDS:
+                result = case.run(keys={"shared.algorithm.kind": method})
+                seconds[method] = min(result.seconds, seconds.get(method, math.inf))
+                chosen = chosen or result.name
                 objectives.append(json.loads(
                     (case.folder / "run/node-0/summary.json").read_text("utf-8"))["objective"])
             shutil.rmtree(case.folder)

@@ -266,13 +266,14 @@ def exact_rows(problem: Problem, file: str, seed: int) -> Rows:
 
 @dataclasses.dataclass(frozen=True)
 class RealRows:
-    """The first rows of a LIBSVM file, with classes that count from 0."""
+    """Evenly spaced rows of a LIBSVM file, which may be sorted, with classes that count from 0."""
 
     file: pathlib.Path
 
     def __call__(self, count: int | None, *_: int) -> Rows:
         rows, labels = large_peers.module("sklearn.datasets").load_svmlight_file(str(self.file))
-        return rows[:count], np.unique(labels, return_inverse=True)[1][:count]
+        chosen = np.arange(count or len(labels)) * len(labels) // (count or len(labels))
+        return rows[chosen], np.unique(labels, return_inverse=True)[1][chosen]
 
     def __str__(self) -> str:
         return self.file.name
