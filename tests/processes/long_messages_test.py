@@ -86,8 +86,13 @@ class Texts:
 
         size = 2 * a.shape[1] * outputs
         bounds = [(None, None)] * outputs + [(0, self.bound)] * size
-        return scipy.optimize.minimize(objective, np.zeros(outputs + size), jac=True, bounds=bounds,
-                                       options={"ftol": 1e-15, "gtol": 1e-10}).fun
+        point, value = np.zeros(outputs + size), np.inf
+        while True:  # one short step ends a search, however far the optimum is
+            found = scipy.optimize.minimize(objective, point, jac=True, bounds=bounds,
+                                            options={"ftol": 1e-15, "gtol": 1e-10})
+            if found.fun > value * (1 - 1e-12):
+                return found.fun
+            point, value = found.x, found.fun
 
 
 class DrawnTexts(unittest.TestCase):
