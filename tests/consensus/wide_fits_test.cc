@@ -198,7 +198,9 @@ TEST(WideFit, KeepsFewWholePairsAndResumesToTheSameBits) {
 TEST(WideFit, ResumesToTheSameBitsWithShortMessagesAndWithoutUnusedColumns) {
   for (const char* method : {"lbfgs", "gossip_lbfgs"}) {
     Cluster cluster(shards_of(4, 2000, 50'000), method, 0.003);
-    cluster.parameters.fit.stop.gradient_norm = 1e-7;
+    // Gossip would end at the proof of its value, with a gradient just above the bound below.
+    if (std::string_view(method) == "gossip_lbfgs")
+      cluster.parameters.fit.stop.gradient_norm = 1e-7;
     const auto first = cluster.start();
     std::vector<std::optional<Snapshot>> kept(4);
     for (NodeId i = 0; i < 4; ++i)
