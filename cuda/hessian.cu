@@ -15,13 +15,9 @@ void row_derivatives(Stream stream, RowLoss loss, const double* labels, const do
                      const double* weights, std::size_t count, std::size_t outputs, double* scores,
                      double* second, double* losses) {
   for_each_index(stream, count, [=] STARLING_HOST_DEVICE(std::size_t r) {
-    if (offsets || weights)
-      losses[r] = weighted_derivatives(loss, labels[r], offsets ? offsets[r] : 0,
-                                       weights ? weights[r] : 1, scores + r, second + r);
-    else
-      losses[r] =
-          loss_derivatives(loss, labels[r], outputs, scores + r * outputs, second + r, count)
-              .value();
+    losses[r] =
+        weighted_derivatives(loss, labels[r], offsets ? offsets[r] : 0, weights ? weights[r] : 1,
+                             scores + r * outputs, second + r, outputs, count);
   });
 }
 

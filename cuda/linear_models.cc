@@ -11,20 +11,19 @@ double l2_of(const char* kind, const starling_objective_request& request) {
   return ObjectiveKeys(*find_objective(kind), request.config).number("l2", 0, 0, 1e6);
 }
 
-// Least squares, logistic and Poisson regression and softmax over the rows A_B of a batch:
+// A linear model over the rows A_B of a batch:
 //
 //   scores = A_B X,   slopes = loss'(scores) / m,   gradient = A_B^T slopes + l2 diag(penalty) X
 //
 // Shapes    X, gradient: columns x classes. scores, slopes: rows of the batch x classes. All are
 //           stored row by row; BLAS reads them as transposed column-major matrices.
 template <class Real>
-class LinearModel : public Model<Real> {
+class LinearModel final : public Model<Real> {
  public:
-  LinearModel(Device& device, const starling_objective_request& request, const char* kind,
-              RowLoss loss, std::size_t classes)
+  LinearModel(Device& device, const starling_objective_request& request, const char* kind)
       : Model<Real>(device, *request.data, l2_of(kind, request)),
-        classes_(classes),
-        loss_(loss),
+        loss_(loss_of(*find_objective(kind), request.config)),
+        classes_(loss_ == RowLoss::cross_entropy ? request.data->classes : 1),
         host_rows_(request.data, kind),
         gathered_(device),
         scores_(device),
@@ -35,7 +34,7 @@ class LinearModel : public Model<Real> {
     if (!request.data->penalty) return;
     std::vector<Real> penalty(dimension());
     for (std::size_t k = 0; k < penalty.size(); ++k)
-      penalty[k] = static_cast<Real>(request.data->penalty[k / classes]);
+      penalty[k] = static_cast<Real>(request.data->penalty[k / classes_]);
     this->penalty_ = penalties_.assign(penalty.data(), penalty.size());
   }
   std::size_t dimension() const override { return this->rows_.columns() * classes_; }
@@ -45,15 +44,18 @@ class LinearModel : public Model<Real> {
                        this->l2_, wanted);
   }
 
- protected:
+ private:
   // Replaces scores by slopes. `share` is 1 / m.
-  virtual void losses(const BatchView& batch, Real share, Real* scores, double* losses) = 0;
+  void losses(const BatchView& batch, Real share, Real* scores, double* found) {
+    if (loss_ == RowLoss::cross_entropy)
+      class_losses(stream(), ClassLoss::cross_entropy, view(), batch, 0, batch.size, classes_,
+                   share, scores, found);
+    else
+      linear_losses(stream(), loss_, view(), batch, share, scores, found);
+  }
   Stream stream() const { return this->device_.stream(); }
   const RowsView<Real>& view() const { return this->rows_.view(); }
 
-  const std::size_t classes_;
-
- private:
   void queue(const BatchView& batch, std::optional<Draw>, const Real* x, Real* gradient,
              double* found) override {
     scores_.reserve(batch.size * classes_);
@@ -106,70 +108,24 @@ class LinearModel : public Model<Real> {
   }
 
   const RowLoss loss_;
+  const std::size_t classes_;
   const DataRows host_rows_;
   Buffer<Real> gathered_, scores_, partial_, penalties_;
   Buffer<double> sizes_;
   Buffer<std::int64_t> sums_;
 };
 
-template <class Real, RowLoss loss>
-class Regression final : public LinearModel<Real> {
- public:
-  Regression(Device& device, const starling_objective_request& request, const char* kind)
-      : LinearModel<Real>(device, request, kind, loss, 1) {}
-
- private:
-  void losses(const BatchView& batch, Real share, Real* scores, double* found) override {
-    linear_losses(this->stream(), loss, this->view(), batch, share, scores, found);
-  }
-};
-
-template <class Real>
-class Softmax final : public LinearModel<Real> {
- public:
-  Softmax(Device& device, const starling_objective_request& request)
-      : LinearModel<Real>(device, request, "softmax", RowLoss::cross_entropy,
-                          request.data->classes) {}
-
- private:
-  void losses(const BatchView& batch, Real share, Real* scores, double* found) override {
-    class_losses(this->stream(), ClassLoss::cross_entropy, this->view(), batch, 0, batch.size,
-                 this->classes_, share, scores, found);
-  }
-};
-
 }  // namespace
 
 template <class Real>
-std::unique_ptr<Model<Real>> make_least_squares(Device& device,
-                                                const starling_objective_request& request) {
-  return std::make_unique<Regression<Real, RowLoss::squared>>(device, request, "least_squares");
-}
-template <class Real>
-std::unique_ptr<Model<Real>> make_logistic(Device& device,
-                                           const starling_objective_request& request) {
-  return std::make_unique<Regression<Real, RowLoss::logistic>>(device, request, "logistic");
-}
-template <class Real>
-std::unique_ptr<Model<Real>> make_poisson(Device& device,
-                                          const starling_objective_request& request) {
-  return std::make_unique<Regression<Real, RowLoss::poisson>>(device, request, "poisson");
-}
-template <class Real>
-std::unique_ptr<Model<Real>> make_softmax(Device& device,
-                                          const starling_objective_request& request) {
-  return std::make_unique<Softmax<Real>>(device, request);
+std::unique_ptr<Model<Real>> make_linear(Device& device, const starling_objective_request& request,
+                                         const char* kind) {
+  return std::make_unique<LinearModel<Real>>(device, request, kind);
 }
 
-template std::unique_ptr<Model<float>> make_least_squares(Device&,
-                                                          const starling_objective_request&);
-template std::unique_ptr<Model<double>> make_least_squares(Device&,
-                                                           const starling_objective_request&);
-template std::unique_ptr<Model<float>> make_logistic(Device&, const starling_objective_request&);
-template std::unique_ptr<Model<double>> make_logistic(Device&, const starling_objective_request&);
-template std::unique_ptr<Model<float>> make_poisson(Device&, const starling_objective_request&);
-template std::unique_ptr<Model<double>> make_poisson(Device&, const starling_objective_request&);
-template std::unique_ptr<Model<float>> make_softmax(Device&, const starling_objective_request&);
-template std::unique_ptr<Model<double>> make_softmax(Device&, const starling_objective_request&);
+template std::unique_ptr<Model<float>> make_linear(Device&, const starling_objective_request&,
+                                                   const char*);
+template std::unique_ptr<Model<double>> make_linear(Device&, const starling_objective_request&,
+                                                    const char*);
 
 }  // namespace starling::cuda

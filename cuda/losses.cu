@@ -142,7 +142,7 @@ void scale_slopes(Stream stream, std::size_t size, const Real* slope, Real* z) {
 template <class Real>
 void linear_losses(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchView& batch,
                    Real share, Real* scores, double* losses) {
-  if (loss == RowLoss::poisson || a.offset || a.weight)
+  if (!(loss == RowLoss::squared || loss == RowLoss::logistic) || a.offset || a.weight)
     return weighted(stream, loss, a, batch, share, scores, losses);
   if (loss == RowLoss::squared) return linear<SquaredLoss>(stream, a, batch, share, scores, losses);
   linear<LogisticLoss>(stream, a, batch, share, scores, losses);
@@ -154,11 +154,13 @@ void class_losses(Stream stream, ClassLoss loss, const RowsView<Real>& a, const 
                   double* losses) {
   for_each_warp(stream, count, [=] STARLING_HOST_DEVICE(std::size_t k, Warp warp) {
     const auto label = static_cast<std::size_t>(a.label[batch.row(first + k)]);
+    const double weight = a.weight ? a.weight[batch.row(first + k)] : 1;
+    const Real own_share = share * static_cast<Real>(weight);
     Real* row = z + k * classes;
     const double value = loss == ClassLoss::squared
-                             ? squared(warp, classes, label, share, row)
-                             : cross_entropy(warp, classes, label, share, row);
-    if (losses && warp.leads()) losses[first + k] = value;
+                             ? squared(warp, classes, label, own_share, row)
+                             : cross_entropy(warp, classes, label, own_share, row);
+    if (losses && warp.leads()) losses[first + k] = weight * value;
   });
 }
 

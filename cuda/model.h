@@ -123,13 +123,8 @@ double Model<Real>::value() {
 template <class Real>
 using MakeModel = std::unique_ptr<Model<Real>> (*)(Device&, const starling_objective_request&);
 template <class Real>
-std::unique_ptr<Model<Real>> make_least_squares(Device&, const starling_objective_request&);
-template <class Real>
-std::unique_ptr<Model<Real>> make_logistic(Device&, const starling_objective_request&);
-template <class Real>
-std::unique_ptr<Model<Real>> make_poisson(Device&, const starling_objective_request&);
-template <class Real>
-std::unique_ptr<Model<Real>> make_softmax(Device&, const starling_objective_request&);
+std::unique_ptr<Model<Real>> make_linear(Device&, const starling_objective_request&,
+                                         const char* kind);
 template <class Real>
 std::unique_ptr<Model<Real>> make_mlp(Device&, const starling_objective_request&);
 template <class Real>

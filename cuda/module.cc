@@ -21,14 +21,18 @@ namespace {
 
 struct Kind {
   const char* name;
-  MakeModel<float> make_float;
-  MakeModel<double> make_double;
+  MakeModel<float> make_float = nullptr;  // null: a linear model
+  MakeModel<double> make_double = nullptr;
 };
 constexpr Kind kKinds[] = {
-    {"least_squares", make_least_squares<float>, make_least_squares<double>},
-    {"logistic", make_logistic<float>, make_logistic<double>},
-    {"poisson", make_poisson<float>, make_poisson<double>},
-    {"softmax", make_softmax<float>, make_softmax<double>},
+    {"least_squares"},
+    {"logistic"},
+    {"poisson"},
+    {"gamma"},
+    {"tweedie"},
+    {"huber"},
+    {"softmax"},
+    {"squared_hinge"},
     {"mlp", make_mlp<float>, make_mlp<double>},
     {"cnn", make_cnn<float>, make_cnn<double>},
 };
@@ -68,7 +72,7 @@ class TwinOf final : public Twin {
       : builtin_(*find_objective(kind)->vtable, request),
         device_(device_index(request)),
         batches_(device_, request.data->rows, request.node),
-        model_(make(device_, request)),
+        model_(make ? make(device_, request) : make_linear<Real>(device_, request, kind)),
         x_(device_),
         gradient_(device_),
         shift_(device_),

@@ -54,13 +54,15 @@ target_link_libraries(starling_node_program PRIVATE ${engine_libraries})
 
 # libstarling.so exports the functions of include/starling/starling.h, and a few for Python.
 add_library(starling_library SHARED library.cc device_library.cc studies/site_library.cc
-  python_library.cc rounding_library.cc run_node.cc studies/site_fit.cc)
+  python_library.cc rounding_library.cc run_node.cc studies/site_fit.cc studies/lent_rows.cc)
 set_source_files_properties(rounding_library.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-set_source_files_properties(studies/site_library.cc studies/site_fit.cc python_library.cc PROPERTIES
+set_source_files_properties(studies/site_library.cc studies/site_fit.cc studies/lent_rows.cc
+  python_library.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-Os>)
 target_include_directories(starling_library PUBLIC
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
-target_link_libraries(starling_library PRIVATE ${engine_libraries} nlohmann_json::nlohmann_json)
+target_link_libraries(starling_library PRIVATE ${engine_libraries} nlohmann_json::nlohmann_json
+  starling::xxhash)
 target_link_options(starling_library PRIVATE -Wl,--wrap=__cxa_atexit -Wl,-z,nodelete
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/library.map)
 target_compile_definitions(starling_library PRIVATE STARLING_VERSION="${PROJECT_VERSION}")

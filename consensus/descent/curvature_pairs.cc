@@ -31,6 +31,8 @@ CurvaturePairs::CurvaturePairs(const Problem& problem, const ProblemSize& size, 
   fit.keep("scales.diagonal", scales_.diagonal);
   fit.keep("scales.means", scales_.means);
   fit.keep("factor", factor_);
+  if (problem.l2_factors.size() > 0) fit.keep("pairs.l2", l2_);
+  const double growth = problem.l2 - std::exchange(l2_, problem.l2);
   for (std::size_t k = 0; k < pairs_.size(); ++k) {
     Pair& pair = pairs_[k];
     fit.keep("s." + std::to_string(k), pair.s);
@@ -38,8 +40,20 @@ CurvaturePairs::CurvaturePairs(const Problem& problem, const ProblemSize& size, 
     fit.keep("entries." + std::to_string(k), pair.entries);
     pair.product = pair.s.size() > 0 ? inner(pair.s, pair.y) : inner(pair.field(1), pair.field(2));
   }
+  if (problem.l2_factors.size() > 0) add_l2(growth);
   Iterate nobody;
   drop_old_pairs(nobody);  // a checkpoint may have more
+}
+
+// The pairs of the last fit on a path of penalties hold for this one, up to a term that is known.
+void CurvaturePairs::add_l2(double growth) {
+  for (Pair& pair : pairs_) {
+    if (pair.s.size() == 0) continue;
+    pair.y += growth * problem_.l2_factors.cwiseProduct(pair.s);
+    pair.product = inner(pair.s, pair.y);
+  }
+  std::erase_if(pairs_, [](const Pair& pair) { return !(pair.product > 0); });
+  pairs_.resize(kMostPairs);  // in the same memory, to which the Fit refers
 }
 
 // A gradient has two products for each value of the rows, and its work is rounded up by up to 2.

@@ -52,6 +52,7 @@ class CurvaturePairs {
     Column field(Index which) const { return entries(Eigen::seqN(which, entries.size() / 3, 3)); }
   };
   bool has_preconditioner() const { return preconditioner_ && !preconditioner_->empty(); }
+  void add_l2(double growth);
   Column few_entries(const Iterate& here, const Iterate& before) const;
   bool add(const Iterate& here, Iterate& before);
   void drop_old_pairs(Iterate& heir);
@@ -67,7 +68,8 @@ class CurvaturePairs {
   std::vector<Pair> pairs_;  // the latest first
   ColumnScales scales_;
   const Preconditioner* preconditioner_ = nullptr;
-  double factor_ = 1;  // of the inverse scales, by the latest pair
+  double factor_ = 1;        // of the inverse scales, by the latest pair
+  double l2_ = problem_.l2;  // for which the pairs hold
 };
 
 }  // namespace starling::descent

@@ -197,6 +197,11 @@ template <class Real>
 Task<bool> sum_message(Context<Real>& self, WordSpan message) {
   auto& route = *self.sum_plan().sum;
   const WordSpan words = message.first(message.size() - 1);
+  if (auto* const waiting = self.waiting_sum) {
+    waiting->words = words;
+    co_await *waiting;
+    co_return true;
+  }
   message.back() = checksum_of(words) + 1;  // a vector of zeros must not pass
   if (self.masks()) self.masks()->mask(self.sums_begun(), message);
   self.begin_sum();

@@ -12,7 +12,12 @@ double gap_by_penalty(const Problem& problem, const starling_data& data, const I
   if (!problem.linear || !problem.penalized()) return INFINITY;
   const double value = here.value + problem.penalty(here.x);
   const Index coefficients = problem.dimension - (problem.intercept ? problem.outputs : 0);
-  const double of_loss = problem.quadratic() ? 1 : kCurvaturePerLoss * here.value;
+  // Huber's loss curves only in the rows within delta, whose share is about delta^2 over the loss.
+  const double of_loss =
+      problem.quadratic() ? 1
+      : problem.loss == RowLoss::huber
+          ? kCurvaturePerLoss / (1 + here.value / (problem.loss.shape * problem.loss.shape))
+          : kCurvaturePerLoss * here.value;
   double by_l2 = 0, flattest = of_loss, moved = 0, steepest = 0;
   // A slope that rounding has made 0 proves nothing if its column has almost no penalty.
   const double rounding = std::numeric_limits<double>::epsilon() * std::sqrt(std::abs(value));

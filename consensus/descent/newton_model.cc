@@ -82,24 +82,27 @@ Column NewtonModel::from_basis(const Column& v) const {
 
 // The solution as a step in x, without its parts along the null space. If columns differ much in
 // scale, removing these is a long way in the scaled variables, along which rounding errors count.
-// So they stay if that way is longer than `flat_range`.
+// So they stay if that way is longer than `flat_range`. Lengths are those that l2 would penalize.
 Column NewtonModel::shortest_step(const PivotedCholesky& factor, const Column& scales,
                                   const Column& solution, double flat_range) const {
   const Index d = problem_.dimension;
   std::vector<Column> vectors = factor.null_space();
+  if (vectors.empty()) return from_basis(scales.cwiseProduct(solution));
   vectors.push_back(solution);
+  const double* const factors = problem_.column_l2_factors;
+  const Column units = Column::NullaryExpr(
+      d, [&](Index k) { return factors ? std::sqrt(factors[problem_.column_of(k)]) : 1; });
   for (std::size_t k = 0; k < vectors.size(); ++k) {
-    Column v(2 * d);  // in x, then in the scaled variables
-    v << from_basis(scales.cwiseProduct(vectors[k])), vectors[k];
+    Column v(2 * d);  // in these units, then in the scaled variables
+    v << units.cwiseProduct(from_basis(scales.cwiseProduct(vectors[k]))), vectors[k];
     for (std::size_t j = 0; j < k; ++j)
       add_multiple(-inner(vectors[j].data(), v.data(), d), vectors[j], v);
     if (k + 1 < vectors.size()) v /= length_of(v.head(d));
     vectors[k] = std::move(v);
   }
-  const Column& shortest = vectors.back();
-  if (shortest.allFinite() && length_of(shortest.tail(d) - solution) <= flat_range)
-    return shortest.head(d);
-  return from_basis(scales.cwiseProduct(solution));
+  const Column shortest = vectors.back().tail(d);
+  const bool is_near = shortest.allFinite() && length_of(shortest - solution) <= flat_range;
+  return from_basis(scales.cwiseProduct(is_near ? shortest : solution));
 }
 
 bool NewtonModel::choose_basis(const Iterate& here) {
@@ -222,7 +225,10 @@ void NewtonModel::invert(const Iterate& here, Column meat, Findings& found) cons
 bool match_mean_count(const Problem& problem, Iterate& here) {
   if (!problem.counts || !problem.intercept || !std::isfinite(here.value)) return false;
   const Index last = problem.dimension - 1;
-  const double ratio = 1 - here.gradient[last] / here.hessian[packed_at(last, last)];
+  // The mean of the labels over that of the predictions, as the loss weighs them.
+  const double newton = here.gradient[last] / here.hessian[packed_at(last, last)];
+  const double power = problem.loss.shape;
+  const double ratio = (1 - (2 - power) * newton) / (1 + (power - 1) * newton);
   if (!std::isfinite(ratio) || ratio < 1e-13 || (ratio > 0.25 && ratio < 4)) return false;
   here.x[last] += (std::ilogb(ratio) + 1) * std::numbers::ln2;
   here.x = problem.feasible(here.x);

@@ -20,6 +20,11 @@ Preconditioner::Preconditioner(const Problem& problem, const starling_data& data
   fit.keep("guess.units", units_);
   fit.keep("guess.matrices", matrices_);
   fit.keep("guess.products", products_);
+  if (problem.l2_factors.size() > 0) fit.keep("guess.l2", l2_);
+  const double growth = problem.l2 - std::exchange(l2_, problem.l2);  // on a path of penalties
+  for (Index k = 0; growth != 0 && matrices_.size() > 0 && k < outputs_ * d_; ++k)
+    matrices_[k / d_ * packed_size(d_) + packed_at(k % d_, k % d_)] +=
+        growth * problem.l2_factors[k % d_ * outputs_] * units_[k] * units_[k];
   if (units_.size() == problem.dimension) find_factors();
 }
 
@@ -54,7 +59,7 @@ Task<bool> Preconditioner::renew(Context<Real>& self, PreconditionerPlan plan,
   constexpr double kExponentOfUnits = 3, kExponentOfProducts = 8;
   const DataRows rows(self.data());
   const double share = self.share(self.rank()), count = static_cast<double>(rows.count());
-  const SampledHessians own(rows, problem_.loss(), problem_.l2, x.data(),
+  const SampledHessians own(rows, problem_.loss, problem_.l2, x.data(),
                             plan.sampled_rows(count, share), self.cell_limits().has_cells);
   const bool is_whole = plan.is_whole();
   const Index d = d_, size = is_whole ? packed_size(d) : d * static_cast<Index>(plan.rank());

@@ -46,6 +46,7 @@ class Preconditioner {
   // Output by output. The units give each Hessian a diagonal of 1. It is either a packed matrix, or
   // the products of a LowRank.
   Column units_, matrices_, products_;
+  double l2_ = problem_.l2;  // in the matrices
   std::vector<PivotedCholesky> factors_;
   std::vector<LowRank> low_ranks_;
 };

@@ -68,12 +68,13 @@ Column ColumnScales::figures_of(const Problem& problem, const starling_data& dat
 
 ColumnScales ColumnScales::of(const Problem& problem, const Column& figures) {
   ColumnScales scales{Column::Ones(problem.dimension), {}};
-  if (figures.size() == 0) return scales;
   const Index columns = figures.size() - problem.intercept;
   for (Index k = 0; k < columns * problem.outputs; ++k)
     if (const double mean = figures[k / problem.outputs]; mean != 0)
       scales.diagonal[k] = problem.intercept ? std::max(1 - mean * mean, 0.5) : mean * mean;
-  if (problem.intercept) scales.means = figures.head(columns);
+  if (problem.intercept && figures.size() > 0) scales.means = figures.head(columns);
+  if (problem.intercept && problem.l2_factors.size() > 0)
+    scales.diagonal += problem.l2 / problem.curvature_beside_l2 * problem.l2_factors;
   return scales;
 }
 
@@ -117,7 +118,8 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
       intercept(linear && data.penalty),
       row_terms(data.offset || data.weight),
       costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30),
-      is_small(size < kLeastShortValues && !has_costly_passes(parameters.constants.size)) {
+      is_small(size < kLeastShortValues && !has_costly_passes(parameters.constants.size)),
+      column_l2_factors(linear ? data.penalty : nullptr) {
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);
   if (used.size() > 0) {
@@ -127,6 +129,9 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
   }
   has_short_messages =
       linear && dimension >= kLeastShortValues && parameters.matrix.graph.nodes() > 1;
+  if (curvature_beside_l2 > 0)
+    l2_factors = Column::NullaryExpr(
+        dimension, [&](Index k) { return data.penalty ? data.penalty[column_of(k)] : 1; });
   const Nonsmooth& terms = parameters.nonsmooth;
   if (!terms.any()) return;
   l1 = lower = upper = Column::Zero(dimension);

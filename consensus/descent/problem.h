@@ -74,12 +74,14 @@ struct Problem : FitSettings {
 
   Index dimension, full_dimension, outputs = 1;
   Precision precision;
-  bool intercept;           // of a linear model: its last column
-  bool row_terms;           // its rows have offsets or weights
-  bool costly_hessian;      // it takes longer than a further sum between sites
-  bool is_small;            // the steps of L-BFGS cost less than it is worth to save some
-  bool has_short_messages;  // of 16 bits per value, while L-BFGS is on its way
-  Column l1, lower, upper;  // empty for a smooth problem
+  bool intercept;                   // of a linear model: its last column
+  bool row_terms;                   // its rows have offsets or weights
+  bool costly_hessian;              // it takes longer than a further sum between sites
+  bool is_small;                    // the steps of L-BFGS cost less than it is worth to save some
+  bool has_short_messages;          // of 16 bits per value, while L-BFGS is on its way
+  Column l1, lower, upper;          // empty for a smooth problem
+  Column l2_factors;                // of each variable; only if l2 was chosen after the scaling
+  const double* column_l2_factors;  // as the data have them; null: 1
 
   Index columns() const { return dimension / outputs; }
   bool is_narrowed() const { return dimension < full_dimension; }
@@ -107,11 +109,6 @@ struct Problem : FitSettings {
       model[place_of(k)] = static_cast<typename Model::Scalar>(x[k]);
   }
   bool penalized() const { return l2 > 0 || !smooth(); }
-  // Of a linear model other than Cox's.
-  RowLoss loss() const {
-    if (classifies) return outputs > 1 ? RowLoss::cross_entropy : RowLoss::logistic;
-    return counts ? RowLoss::poisson : RowLoss::squared;
-  }
   bool smooth() const { return l1.size() == 0; }
   // The first number for float64, the second for float32.
   double by_precision(double wide, double narrow) const {

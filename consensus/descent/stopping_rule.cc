@@ -103,8 +103,8 @@ bool StoppingRule::meets_gradient_norm(const Iterate& here, const Direction& nex
 
 bool StoppingRule::may_separate() const {
   const bool bounded = !problem_.smooth() && std::isfinite(problem_.upper[0] - problem_.lower[0]);
-  return problem_.linear && !problem_.quadratic() && !bounded && problem_.l2 == 0 &&
-         largest_entry(problem_.l1) == 0;
+  return (problem_.classifies || problem_.counts || problem_.survival) && !bounded &&
+         problem_.l2 == 0 && largest_entry(problem_.l1) == 0;
 }
 
 bool StoppingRule::near_optimum(const Iterate& here, const Direction& direction) const {
@@ -178,9 +178,10 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   const double ratio =
       newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-12);
   const bool own_target = !problem_.stop.names_target();
-  const bool small = own_target && next.scaled && next.decrement <= ratio * scale;
+  const double least = std::max(ratio * scale, problem_.least_gain * size(here));
+  const bool small = own_target && next.scaled && next.decrement <= least;
   close_ = (small || negligible(next)) && gradient_has_fallen(here) ? close_ + 1 : 0;
-  if (own_target && close_ >= (newton_ ? 1 : 3)) {
+  if (own_target && close_ >= (newton_ ? 1 : problem_.least_gain > 0 ? 2 : 3)) {
     if (newton_ && problem_.linear) here.x = problem_.feasible(here.x + next.step);
     converge(here, next);
     fit_.is_confirmed = is_clean(here, next);

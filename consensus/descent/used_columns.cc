@@ -29,7 +29,8 @@ bool may_leave_columns_out(const RunParameters& run) {
 
 Column columns_that_may_move(const Problem& problem, const Iterate& here) {
   constexpr double kRoomByValue = 2e-3, kRoomByL1 = 0.1;
-  const bool has_bound = problem.intercept && !problem.counts && !problem.row_terms;  // of H_kk
+  const bool has_bound = problem.intercept && !problem.counts && !problem.row_terms &&
+                         problem.loss != RowLoss::squared_hinge;  // H_kk <= 1
   if (problem.smooth() || !has_bound || problem.columns() < kLeastColumnsForSets) return {};
   const double room = kRoomByValue * std::sqrt(here.value + problem.penalty(here.x));
   std::vector<double> columns;

@@ -23,6 +23,7 @@ class WorkingSetFit {
   // Both leave their result in the model.
   Task<bool> begin();  // at the model, or from a snapshot
   Task<bool> step();
+  bool has_sets() const { return has_sets_; }
 
  private:
   Problem problem_of_set() const;

@@ -109,6 +109,13 @@ Demands demands_of(const Settings& settings, GraphNature nature) {
                          return "shared.objective.validate = true: " + in_quotes(a.name) +
                                 " cannot fit again without a site; use \"newton\"";
                        }});
+  if (settings.objective.chooses_penalty())
+    demands.push_back({"several values of shared.objective.l1 or l2",
+                       &AlgorithmEntry::ends_by_itself, [](const AlgorithmEntry& a) {
+                         return kind_is(a) +
+                                ": its step size needs one penalty, but shared.objective.l1 or l2 "
+                                "has several; use \"auto\" or \"gossip\"";
+                       }});
   demands.push_back(graph_demand(nature));
   if (const WayEntry& way = way_of(settings, nature); way.accepts)
     demands.push_back(way_demand(settings, way));

@@ -8,6 +8,7 @@
 #include "consensus/execution/automatic_step.h"
 #include "consensus/execution/row_constants.h"
 #include "consensus/execution/sum_method.h"
+#include "consensus/mixing/sum_planner.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/program/step_schedule.h"
 #include "topology/schedules/one_way.h"
@@ -226,7 +227,9 @@ FitSettings fit_settings(const Settings& settings) {
           .validates = keys.validate,
           .quasi = keys.errors == "quasi",
           .confirms = confirms(settings),
-          .tolerance = tolerance_of(settings)};
+          .tolerance = tolerance_of(settings),
+          .loss = linear ? loss_of(*objective, keys.config.c_str()) : RowLoss::cross_entropy,
+          .curvature_beside_l2 = keys.chooses_penalty() ? objective->loss_curvature : 0};
 }
 
 }  // namespace
@@ -373,6 +376,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
     c.global_strong_convexity =
         std::min(c.global_strong_convexity, record.constants.global_strong_convexity);
     c.start_value = std::max(c.start_value, record.constants.start_value);
+    c.has_test_rows |= record.constants.has_test_rows;
     const ProblemSize& size = record.constants.size;
     c.size = {std::max(c.size.dimension, size.dimension),
               std::max(c.size.gradient_work, size.gradient_work),
@@ -384,12 +388,19 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   parameters.diameter = diameter_bounds(parameters.matrix.graph, kDiameterWork).upper;
   static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
   parameters.fit = fit_settings(settings);
+  parameters.fit.scores = parameters.constants.has_test_rows && may_score(settings);
   if (algorithm.uses_sums()) {
     plan_sums(settings, parameters);
     parameters.step_size = algorithm.step_size(parameters);
     return parameters;
   }
-  if (parameters.fit.confirms) plan_check(settings, parameters);
+  if (parameters.fit.confirms || settings.objective.chooses_penalty()) {
+    plan_check(settings, parameters);
+  } else if (parameters.fit.scores) {
+    const std::optional<MixPlan> plan = plain_sum_plan(parameters);
+    parameters.fit.scores = plan.has_value();
+    parameters.sums = plan.value_or(MixPlan());
+  }
   if (algorithm.ends_by_itself && parameters.schedule)
     parameters.tracking_rounds = rounds_for_tracking(*parameters.schedule);
   choose_tracked_method(settings, parameters, std::max(steps, parameters.tracking_rounds));
@@ -414,7 +425,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   if (!(parameters.step_size > 0) || !std::isfinite(parameters.step_size))
     throw SettingsError(
         "shared.algorithm.step_size = \"auto\" needs a finite smoothness above 0, and the "
-        "objective states none; set a number");
+        "objective states none; set a number, or shared.optimizer.kind = \"adam\"");
   return parameters;
 }
 

@@ -267,6 +267,14 @@ bool confirms(const Settings& s) {
          s.attack.kind == "none" && s.optimizer.weight_decay == 0 && s.stop.relative_error == 0;
 }
 
+bool may_score(const Settings& s) {
+  const ObjectiveEntry* const objective = find_objective(s.objective.kind);
+  const SynchronySettings& synchrony = s.synchrony;
+  return objective && objective->has_scores() && !s.privacy.on() && !s.mixing.robust() &&
+         s.attack.kind == "none" && !synchrony.contacts() &&
+         (confirms(s) || !(synchrony.parcels() || synchrony.pairwise()));
+}
+
 std::optional<std::string> use_of_weights(const Settings& settings) {
   const std::string plain = "; shared.mixing.acceleration = \"none\" multiplies by W as it is";
   if (settings.synchrony.contacts()) return "contacts pass records on, and do not use the weights";

@@ -97,6 +97,8 @@ inline bool is_exact_fit(const Settings& settings) {
 // Whether the run claims the optimum of a convex objective, and so must confirm it
 // (descent/confirmation.h). Noise for privacy, robust rules and weight decay aim elsewhere.
 bool confirms(const Settings& settings);
+// Whether the run may end with exact sums over its test rows. No noise would protect these.
+bool may_score(const Settings& settings);
 
 // What a mix on a static graph does instead of multiplying by W; nothing if it does just that.
 std::optional<std::string> use_of_weights(const Settings& settings);

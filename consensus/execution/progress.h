@@ -26,6 +26,11 @@ struct Progress {
     std::uint64_t sums = 0;
     double value_before = std::numeric_limits<double>::quiet_NaN();
   } check = {};
+  struct Choice {  // while the nodes compare penalties
+    std::uint64_t sums = 0, penalties = 0;
+  } choice = {};
+  std::shared_ptr<const PenaltyPath> path = {};  // null: the run has not chosen a penalty
+  std::shared_ptr<const TestFigures> test = {};  // null: it has not measured test rows
 };
 
 // A mix that did not contract as promised, its cause, and what the nodes did about it.

@@ -55,7 +55,8 @@ Program Runner<Real>::run_main_loop() {
   auto& stop = settings_.stop;
   co_await begin_mixing();
   if (resumed_) restore();
-  start_program();
+  co_await choose_penalty();
+  if (status_ == RunStatus::running) start_program();
   for (; status_ == RunStatus::running; step_ += static_cast<std::uint64_t>(context_.stride())) {
     co_await Parked{*this};
     round_.progress.step = step_;
@@ -138,6 +139,7 @@ bool Runner<Real>::end_by_algorithm() {
 // Makes the algorithm's program; it begins to run in advance().
 template <class Real>
 void Runner<Real>::start_program() {
+  if (kept_path_.size() > 0) context_.fit().keep("penalties", kept_path_);
   program_ = algorithm_->make(context_);
   context_.ready().push_back(program_.handle());
 }
@@ -340,6 +342,9 @@ void Runner<Real>::end_with_budget() {
 template <class Real>
 void Runner<Real>::end(RunStatus status, bool checks) {
   checks_ = checks && !watch_.has_grown();
+  scores_ = context_.parameters().fit.scores && status != RunStatus::failed &&
+            !watch_.has_grown() &&
+            !(round_.piggyback.requests & (Piggyback::kStop | Piggyback::kLeave));
   if (watch_.has_grown() && (status == RunStatus::stopped || status == RunStatus::budget)) {
     context_.fit().note = watch_.why_it_fails(true);
     status = RunStatus::failed;

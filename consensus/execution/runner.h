@@ -17,7 +17,8 @@ namespace starling::execution {
 //   exact sums   All nodes hold the same x, and the algorithm itself tells when it has converged.
 //                Each step is an agreement round (sum_steps.cc).
 //
-// After the last step, a convex fit confirms its optimum (conclusion_steps.cc).
+// Before the first step, a run may choose its penalty. After the last one, a convex fit confirms
+// its optimum, and the model is measured on the test rows (conclusion_steps.cc).
 //
 // Threads   one. advance() returns when the program waits for the executor, or has ended.
 template <class Real>
@@ -97,6 +98,10 @@ class Runner {
   Task<bool> begin_mixing();
   Task<bool> conclude();
   Task<bool> check_optimum();
+  Task<bool> choose_penalty();
+  Task<bool> score_test_rows();
+  void listen_in_sums(std::function<void()> before_each);
+  void end_as_interrupted();
   bool end_by_algorithm();
   void read_fit();
   void start_program();
@@ -131,6 +136,8 @@ class Runner {
   bool is_halted_ = false;
   // What follows the last step: the check of the optimum, or else the value of a function.
   bool checks_ = false, evaluates_ = false, has_concluded_ = false;
+  bool scores_ = false;
+  Column kept_path_;  // for snapshots: the numbers of Progress::path
   std::uint64_t first_step_, step_ = first_step_;
   std::uint64_t round_end_ = step_;  // the step at which the nodes decide
   int round_mixes_ = 0, round_stride_ = 1;

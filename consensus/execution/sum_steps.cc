@@ -11,8 +11,9 @@ Program Runner<Real>::run_on_sums() {
   auto& piggyback = round_.piggyback;
   std::uint32_t entered_streams = 0;
   if (resumed_) restore();
-  start_program();
-  for (;; ++step_) {
+  co_await choose_penalty();
+  if (status_ == RunStatus::running) start_program();
+  for (; status_ == RunStatus::running; ++step_) {
     co_await Parked{*this};
     context_.attach_piggyback(nullptr);
     round_.progress.step = step_;

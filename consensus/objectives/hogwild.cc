@@ -164,9 +164,9 @@ Hogwild::Hogwild(const DataRows& rows, RowLoss loss, double l2, Sharing sharing,
 
 void Hogwild::run(std::span<const std::uint64_t> order, double step_size, double* x) {
   prepare(order.size(), step_size, x);
-  switch (loss_) {
-    case RowLoss::poisson:
-      throw ObjectiveError("poisson takes no steps of single rows");
+  switch (loss_.kind) {
+    default:
+      throw ObjectiveError("this loss takes no steps of single rows");
     case RowLoss::logistic:
       return share(LogisticSlope{}, order, step_size, x);
     case RowLoss::squared:

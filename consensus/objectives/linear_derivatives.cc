@@ -82,12 +82,8 @@ class RowPass {
         sum.add(loss_derivatives(loss_, rows_.label(row), outputs_, z, second, kBlock));
         continue;
       }
-      const double weight = rows_.weight(row);
-      *z += rows_.offset(row);
-      sums_.loss +=
-          weight * loss_derivatives(loss_, rows_.label(row), outputs_, z, second, kBlock).value();
-      for (std::size_t c = 0; c < outputs_; ++c) z[c] *= weight;
-      for (std::size_t pair = 0; pair < pairs_; ++pair) second[pair * kBlock] *= weight;
+      sums_.loss += weighted_derivatives(loss_, rows_.label(row), rows_.offset(row),
+                                         rows_.weight(row), z, second, outputs_, kBlock);
     }
     sums_.loss += sum.value();
     for (std::size_t r = 0; order_ == SecondOrder::squared_slopes && r < count; ++r)

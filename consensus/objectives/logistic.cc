@@ -18,9 +18,10 @@ class Logistic final : public RowObjective {
                                          .classifies = true,
                                          .keys = "l2",
                                          .words =
-                                             "intercept offset weights event trials "
+                                             "intercept offset weights class_weights event trials "
                                              "errors cluster validate",
                                          .loss_curvature = 0.25,
+                                         .loss = RowLoss::logistic,
                                          .has_hessian = true,
                                          .smooth = true};
 
@@ -52,12 +53,7 @@ class Logistic final : public RowObjective {
   }
 
   std::uint64_t correct(const double* x, const starling_data& data) override {
-    const DataRows rows = rows_to_predict(data);
-    const std::vector<double> scores = rows.scores(x);
-    std::uint64_t correct = 0;
-    for (std::uint64_t row = 0; row < rows.count(); ++row)
-      correct += (scores[row] + rows.offset(row) > 0) == (rows.label(row) > 0.5);
-    return correct;
+    return on_their_side(rows_to_predict(data), x);
   }
 };
 

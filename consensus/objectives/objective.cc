@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstddef>
 #include <cstring>
+#include <nlohmann/json.hpp>
 
 #include "consensus/objectives/column_parts.h"
 
@@ -46,6 +47,10 @@ Objective::Objective(const starling_objective_vtable& vtable,
       instance_(create(vtable_, request), vtable_.destroy),
       dimension_(vtable_.dimension(instance_.get())),
       data_(request.data ? *request.data : starling_data{}),
+      node_(request.node),
+      nodes_(request.nodes),
+      config_(request.config ? request.config : "{}"),
+      local_(request.local ? request.local : "{}"),
       precision_(request.precision) {
   if (dimension_ == 0) throw ObjectiveError("the objective has dimension 0");
   if (needs_constants)
@@ -106,8 +111,29 @@ void Objective::derivatives(const starling_derivatives& wanted,
   if (wanted.hessian) check(vtable_.hessian(instance_.get(), x.data(), wanted.hessian));
 }
 
-void Objective::allow_copies(const starling_objective_request& request) {
-  parts_ = std::make_shared<ColumnParts>(vtable_, request);
+starling_objective_request Objective::request() const {
+  return {STARLING_OBJECTIVE_ABI, node_,  nodes_,        precision_,
+          config_.c_str(),        &data_, local_.c_str()};
+}
+
+void Objective::allow_copies() {
+  may_copy_ = true;
+  parts_ = std::make_shared<ColumnParts>(vtable_, request());
+}
+
+void Objective::set_l2(double l2) {
+  std::string config = with_l2(config_, l2);
+  if (config == config_) return;
+  config_ = std::move(config);
+  instance_.reset();  // a GPU may have no room for two
+  instance_.reset(create(vtable_, request()));
+  if (may_copy_) allow_copies();
+}
+
+std::string with_l2(const std::string& config, double l2) {
+  nlohmann::json keys = nlohmann::json::parse(config);
+  keys["l2"] = l2;
+  return keys.dump();
 }
 
 template <class Real>

@@ -10,7 +10,9 @@
 #include <vector>
 
 #include "consensus/objectives/privacy.h"
+#include "consensus/objectives/row_loss.h"
 #include "consensus/objectives/starling_objective.h"
+#include "consensus/objectives/test_rows.h"
 #include "consensus/studies/objectives/cell_limits.h"
 #include "modules.h"
 
@@ -69,8 +71,14 @@ class Objective {
   // Requires  the values of x fit into Real.
   template <class Real>
   void derivatives(const starling_derivatives& wanted, std::span<const std::uint32_t> columns = {});
-  // Lets that function copy such columns, for faster passes. The request is that of this object.
-  void allow_copies(const starling_objective_request& request);
+  // Lets that function copy such columns, for faster passes.
+  void allow_copies();
+  bool may_copy() const { return may_copy_; }
+  // Makes the instance anew with this value of the key. L and mu stay as they were.
+  void set_l2(double l2);
+  const std::string& config() const { return config_; }
+  const TestRows& test_rows() const { return test_rows_; }
+  void set_test_rows(TestRows rows) { test_rows_ = std::move(rows); }
   // Makes all local steps in place. Returns f_i at the last gradient.
   template <class Real>
   double local_steps(const starling_local_steps& steps, Real* x);
@@ -96,6 +104,7 @@ class Objective {
 
  private:
   void check(int code);
+  starling_objective_request request() const;
   template <class Real>
   void require_precision() const;
 
@@ -103,10 +112,13 @@ class Objective {
   std::unique_ptr<starling_objective, void (*)(starling_objective*)> instance_;
   std::uint64_t dimension_ = 0;
   starling_data data_{};
+  std::uint32_t node_, nodes_;
+  std::string config_, local_;
+  TestRows test_rows_;
   CellLimits cell_limits_;
   starling_precision precision_;
   double smoothness_ = 0, strong_convexity_ = 0, start_value_ = 0;
-  bool has_optimum_ = false, has_local_steps_ = false, has_lost_digits_ = false;
+  bool has_optimum_ = false, has_local_steps_ = false, has_lost_digits_ = false, may_copy_ = false;
   std::vector<double> start_;  // empty: that of the objective
   std::optional<PrivateGradients> private_;
   std::shared_ptr<ColumnParts> parts_;  // null until it is needed
@@ -131,13 +143,30 @@ struct ObjectiveEntry {
   std::string_view words = {};  // its own keys with text, true or false
   // Linear models: an upper bound of the second derivative of the loss; 0: not a linear model.
   double loss_curvature = 0;
+  RowLoss loss = {};  // of a linear model other than Cox's, with its usual shape
   bool has_hessian = false;
   bool smooth = false;  // a fixed function with a continuous gradient, as a line search needs it
-  bool counts = false;  // labels are counts; loss_curvature is then a typical value, not a bound
+  bool counts = false;  // or amounts, with the logarithm as link; loss_curvature is then no bound
   // Rows have a time, and labels say whether it ends with an event. The loss compares rows, so it
   // is no mean over them, and an intercept has no effect.
   bool survival = false;
+
+  bool has_scores() const { return classifies || (loss_curvature > 0 && !survival); }
+  bool has_two_classes() const {
+    return loss == RowLoss::logistic || loss == RowLoss::squared_hinge;
+  }
 };
+
+// ObjectiveEntry::loss with the shape that these keys give it.
+//
+// Errors    as ObjectiveKeys.
+RowLoss loss_of(const ObjectiveEntry& entry, const char* config);
+// The end of a sentence about a number that this loss cannot take as a label; or null.
+const char* why_no_label(RowLoss loss, double label);
+
+// The keys of an objective with another value of l2.
+std::string with_l2(const std::string& config, double l2);
+
 // The built-in objectives (registry.cc).
 std::span<const ObjectiveEntry> all_objectives();
 // A built-in objective or "plugin"; null if the name is unknown.
@@ -147,6 +176,6 @@ const ObjectiveEntry* find_objective(std::string_view name);
 inline constexpr std::string_view kCommonObjectiveKeys =
     "kind data labels label columns classes features ignore header missing scale weighting "
     "partition l1 lower upper start names missing_codes categorical reference site_effects "
-    "accept";
+    "accept folds";
 
 }  // namespace starling::objectives

@@ -2,14 +2,18 @@
 
 #include "consensus/objectives/objective.h"
 
-// The built-in objectives, in the order in which users see them. The file NAME.cc defines the entry
-// of each. To add an objective, write its file and add one line here.
+// The built-in objectives, in the order in which users see them. The file NAME.cc or
+// linear_losses.cc defines the entry of each. To add an objective, write it and add one line here.
 #define STARLING_OBJECTIVES(OBJECTIVE) \
   OBJECTIVE(least_squares)             \
   OBJECTIVE(logistic)                  \
   OBJECTIVE(poisson)                   \
+  OBJECTIVE(gamma)                     \
+  OBJECTIVE(tweedie)                   \
+  OBJECTIVE(huber)                     \
   OBJECTIVE(cox)                       \
   OBJECTIVE(softmax)                   \
+  OBJECTIVE(squared_hinge)             \
   OBJECTIVE(mlp)                       \
   OBJECTIVE(cnn)                       \
   OBJECTIVE(matrix_factorization)      \

@@ -92,6 +92,14 @@ void require_classes(const DataRows& rows, std::string_view objective) {
   }
 }
 
+std::uint64_t on_their_side(const DataRows& rows, const double* x) {
+  const std::vector<double> scores = rows.scores(x);
+  std::uint64_t correct = 0;
+  for (std::uint64_t row = 0; row < rows.count(); ++row)
+    correct += (scores[row] + rows.offset(row) > 0) == (rows.label(row) > 0.5);
+  return correct;
+}
+
 std::vector<double> DataRows::for_entries(const double* x, std::uint64_t outputs) const {
   std::vector<double> moved(x, x + columns() * outputs);
   for (std::uint64_t j = 0; data_.shift && j + 1 < columns(); ++j)

@@ -224,6 +224,9 @@ void DataRows::through(const Batch& batch, const double* x, double* gradient, Sl
 // Errors    ObjectiveError unless there are 2 or more classes and each label is one of them.
 void require_classes(const DataRows& rows, std::string_view objective);
 
+// How many rows of two classes have a score with the sign of their class.
+std::uint64_t on_their_side(const DataRows& rows, const double* x);
+
 // Bounds of the spectrum of A^T A: smallest <= lambda_min, lambda_max <= largest.
 //
 // Up to 256 columns they come from the eigenvalues of A^T A. With more columns `smallest` is 0, and

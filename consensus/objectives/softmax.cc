@@ -22,15 +22,17 @@ namespace {
 // Source    The bound of L: [Boehning1992].
 class Softmax final : public RowObjective {
  public:
-  static constexpr ObjectiveEntry kEntry{.name = "softmax",
-                                         .summary = "several classes, cross entropy, L2",
-                                         .data = DataUse::rows,
-                                         .classifies = true,
-                                         .keys = "l2",
-                                         .words = "intercept weights errors cluster validate",
-                                         .loss_curvature = 0.5,
-                                         .has_hessian = true,
-                                         .smooth = true};
+  static constexpr ObjectiveEntry kEntry{
+      .name = "softmax",
+      .summary = "several classes, cross entropy, L2",
+      .data = DataUse::rows,
+      .classifies = true,
+      .keys = "l2",
+      .words = "intercept weights class_weights errors cluster validate",
+      .loss_curvature = 0.5,
+      .loss = RowLoss::cross_entropy,
+      .has_hessian = true,
+      .smooth = true};
 
   explicit Softmax(const starling_objective_request& request)
       : RowObjective(request, kEntry), classes_(rows_.classes()) {

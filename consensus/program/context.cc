@@ -124,6 +124,7 @@ GradientOperation<Real>& Context<Real>::begin_gradient(Eigen::Index size, const 
   operation.monitors = monitors_;
   operation.late = false;
   operation.derivatives.reset();
+  operation.job = nullptr;
   if (sampling.batch > 0)
     operation.draw = std::exchange(draws_, draws_ + (steps ? steps->steps : 1));
   return operation;
@@ -189,6 +190,24 @@ Pending<Real> Context<Real>::derivatives(const starling_derivatives& wanted,
   Pending<Real> pending(operation);
   executor_.start_gradient(operation);
   return pending;
+}
+
+template <class Real>
+Pending<Real> Context<Real>::compute(std::function<void(Objective&)> job) {
+  GradientOperation<Real>& operation = begin_gradient(0, {}, nullptr);
+  operation.may_be_late = false;
+  operation.job = std::move(job);
+  Pending<Real> pending(operation);
+  executor_.start_gradient(operation);
+  return pending;
+}
+
+template <class Real>
+void Context<Real>::penalize(double l1, double l2) {
+  penalized_[1] = std::exchange(penalized_[0], std::make_unique<RunParameters>(*parameters_));
+  penalized_[0]->nonsmooth.l1 = l1;
+  penalized_[0]->fit.l2 = l2;
+  parameters_ = penalized_[0].get();
 }
 
 template <class Real>
@@ -265,6 +284,7 @@ void Context<Real>::tune(Tuning tuning) {
 template <class Real>
 void Context<Real>::adopt(const RunParameters& parameters) {
   parameters_ = &parameters;
+  if (const auto& chosen = penalized_[0]) penalize(chosen->nonsmooth.l1, chosen->fit.l2);
   tuning_.reset();
   step_size_ = parameters.step_size;
   round_ = 0;

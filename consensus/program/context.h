@@ -147,6 +147,18 @@ class Context {
   // As Objective::derivatives(). What the arguments point to must live until it has finished.
   Pending<Real> derivatives(const starling_derivatives& wanted,
                             std::span<const std::uint32_t> columns = {});
+  // Other work with the objective, on the thread of the gradients.
+  Pending<Real> compute(std::function<void(Objective&)> job);
+  // Replaces the penalties in the run parameters, also in those of later switches.
+  void penalize(double l1, double l2);
+  // If set, a sum leaves its words here and waits. Its owner adds them up with those of other fits.
+  struct WaitingSum {
+    std::span<std::uint64_t> words;
+    std::coroutine_handle<> waiter;
+    bool await_ready() const noexcept { return false; }
+    void await_suspend(std::coroutine_handle<> program) { waiter = program; }
+    void await_resume() const noexcept {}
+  }* waiting_sum = nullptr;
   double share(NodeId rank) const;  // pi_i, the weight of f_i in the global objective
   NodeId rank() const { return rank_; }
   Fit& fit() { return fit_; }
@@ -262,6 +274,8 @@ class Context {
   void rethrow_unseen_errors();
 
   const RunParameters* parameters_;
+  // The latest first. A mix may still use the plan of the one before.
+  std::unique_ptr<RunParameters> penalized_[2];
   std::uint64_t dimension_;
   std::size_t chunk_;
   NodeId rank_ = 0;

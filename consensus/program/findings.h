@@ -1,6 +1,7 @@
 #pragma once
 
 #include <Eigen/Core>
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <limits>
@@ -46,6 +47,27 @@ struct HeldOut {
   double score_error = kNotMeasured;                        // of AUC and concordance
   double slope = kNotMeasured, slope_error = kNotMeasured;  // of the calibration; 1 is ideal
   std::array<Group, kMostGroups> groups;                    // by prediction; unused ones are empty
+};
+
+// How well a model predicts the test rows of all nodes. Means have the weights of the rows.
+struct TestFigures {
+  double rows = 0, loss = kNotMeasured;
+  double accuracy = kNotMeasured, auc = kNotMeasured;  // the second of two classes
+  std::vector<double> recall;                          // by class; empty: a regression
+  std::vector<std::string> classes;                    // their names, if they are known
+  double rmse = kNotMeasured, mae = kNotMeasured, r2 = kNotMeasured;
+  double d2 = kNotMeasured;  // the share of the loss of a constant that the model saves
+};
+
+// The penalties that a run has compared, the strongest first.
+struct PenaltyPath {
+  struct Point {
+    double l1 = 0, l2 = 0;
+    double loss = 0, error = 0;  // the mean over the folds of the held-out loss; its standard error
+  };
+  std::vector<Point> points;
+
+  const Point& best() const { return *std::ranges::min_element(points, {}, &Point::loss); }
 };
 
 // What the sums say about a linear model whose fit has converged. Vectors are directions in x.

@@ -1,5 +1,6 @@
 #include "consensus/program/fit.h"
 
+#include <algorithm>
 #include <cstring>
 
 namespace starling::program {
@@ -18,6 +19,15 @@ void Fit::keep(const std::string& name, Eigen::VectorXd& values) {
 void Fit::keep(const std::string& name, double& number) {
   kept_[name] = [&number] { return std::span(&number, 1); };
   if (auto saved = restored_.extract(name)) number = saved.mapped()[0];
+}
+
+Fit Fit::heir(std::span<const std::string_view> prefixes) const {
+  Fit next;
+  for (const auto& [name, values] : kept_)
+    if (std::ranges::any_of(prefixes, [&](auto prefix) { return name.starts_with(prefix); }))
+      if (const std::span<const double> all = values(); !all.empty())
+        next.restored_[name] = Eigen::Map<const Eigen::VectorXd>(all.data(), std::ssize(all));
+  return next;
 }
 
 void Fit::save(Snapshot& snapshot) const {

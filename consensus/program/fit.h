@@ -37,6 +37,9 @@ class Fit {
   void keep(const std::string& name, Eigen::VectorXd& values);
   void keep(const std::string& name, double& number);
 
+  // A new Fit, whose variables begin with the values of these if their names have such a prefix.
+  Fit heir(std::span<const std::string_view> prefixes) const;
+
   void save(Snapshot& snapshot) const;
   // Returns false if this state was not saved by a Fit.
   bool restore(const Snapshot::State& state);

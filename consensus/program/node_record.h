@@ -22,7 +22,8 @@ struct Constants {
   double smoothness = 1, strong_convexity = 0;
   double global_smoothness = 1, global_strong_convexity = 0;
   ProblemSize size = {};
-  double start_value = 0;  // |f_i| where the run began, and then the largest one; 0: unknown
+  double start_value = 0;      // |f_i| where the run began, and then the largest one; 0: unknown
+  bool has_test_rows = false;  // after they agree: on any node
 };
 
 // What one node computes before a start and sends to all others. Rounding may differ between nodes,

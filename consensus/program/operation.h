@@ -3,6 +3,7 @@
 #include <coroutine>
 #include <cstdint>
 #include <exception>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -81,6 +82,7 @@ struct GradientOperation : Operation<Real> {
   std::optional<starling_local_steps> steps;        // evaluate() sets draw and scale
   std::optional<starling_derivatives> derivatives;  // replaces `at` and the result; not scaled
   std::span<const std::uint32_t> columns;           // of these derivatives; empty: all
+  std::function<void(Objective&)> job;              // if set, it replaces all of the above
   bool monitors = false;                            // belongs to the monitor, not to the algorithm
   bool may_be_late = false;  // the executor may answer with an earlier gradient
   bool late = false;         // it has done so
@@ -90,6 +92,8 @@ struct GradientOperation : Operation<Real> {
 template <class Real, class Function>
 void evaluate(Function& objective, double scale, GradientOperation<Real>& operation) {
   const auto& [batch, seed] = operation.sampling;
+  if constexpr (std::is_same_v<Function, Objective>)
+    if (operation.job) return operation.job(objective);
   if (operation.derivatives)
     return objective.template derivatives<Real>(*operation.derivatives, operation.columns);
   if (operation.steps) {

@@ -9,6 +9,7 @@
 
 #include "consensus/mixing/codec.h"
 #include "consensus/mixing/mixing.h"
+#include "consensus/objectives/row_loss.h"
 #include "consensus/program/cost_shares.h"
 #include "consensus/program/node_record.h"
 #include "consensus/program/settings.h"
@@ -55,7 +56,7 @@ struct FitSettings {
   bool classifies = false;  // of a linear model
   double l2 = 0;
   StopSettings stop;
-  bool counts = false;             // a Poisson model
+  bool counts = false;             // a model with the logarithm as its link
   bool survival = false;           // a Cox model
   bool sandwich = false;           // robust standard errors
   bool may_take_sandwich = false;  // if the totals speak against the errors of the model
@@ -65,7 +66,12 @@ struct FitSettings {
   bool confirms = false;         // the run ends with that check
   double tolerance = 1e-8;       // its target: (F - F*) / F*
   std::uint64_t handover = 0;    // the step at which the algorithm gives way to it; 0: never
-  bool quadratic() const { return linear && !classifies && !counts && !survival; }
+  RowLoss loss = {};             // of a linear model other than Cox's, or of a network
+  bool scores = false;           // the run ends with the figures of its test rows
+  // Not 0: the columns were scaled before l2 was known. This is the usual curvature of the loss.
+  double curvature_beside_l2 = 0;
+  double least_gain = 0;  // a step that promises a smaller share of the objective ends the fit
+  bool quadratic() const { return linear && loss == RowLoss::squared && !survival; }
 };
 
 // Everything that all nodes of a run agree on.

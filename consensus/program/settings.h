@@ -31,6 +31,7 @@ namespace starling::program {
 //     .list()                               such texts with commas between them, or a TOML list
 //     .or_auto()                            "auto" is accepted and keeps the initializer
 //     .auto_sets(flag)                      the same, but "auto" is not the default
+//     .or_several(text)                     a list of numbers or "auto" goes to that member instead
 //     .optional()                           no value unless given; keeps the initializer
 //     .own()                                only some objectives have this key
 
@@ -59,6 +60,12 @@ struct ObjectiveSettings {
   double l2 = 0;
   bool intercept = true;
   double l1 = 0;
+  // Lists or "auto", from which the run chooses. Until then, l1 and l2 only tell which is positive.
+  std::string l1_path, l2_path;
+  std::uint32_t folds = 5;
+  bool penalizes_sum =
+      false;  // no key: a fold has the penalty of all rows, on its own sum of losses
+  std::string class_weights;
   std::optional<double> lower, upper;
   std::shared_ptr<const Box> box;  // no key; instead of lower and upper
   std::string start;
@@ -66,6 +73,7 @@ struct ObjectiveSettings {
 
   // Whether the problem has terms without a gradient.
   bool nonsmooth() const { return l1 > 0 || lower || upper || box; }
+  bool chooses_penalty() const { return !l1_path.empty() || !l2_path.empty(); }
   // Whether a program has asked for the minimum of its function.
   bool is_function() const { return kind.ends_with("function"); }
   bool sandwich() const { return errors == "robust" || !cluster.empty(); }
@@ -95,7 +103,15 @@ struct ObjectiveSettings {
         .optional();
     key("offset", offset, "column that is added to the score of each row").own().literal();
     key("exposure", exposure, "poisson: column whose logarithm is the offset").own().literal();
-    key("weights", weights, "column with the weight of each row").own().literal();
+    key("weights", weights,
+        "column with the weight of each row; without a table, the ending of a file with them")
+        .own()
+        .literal();
+    key("class_weights", class_weights,
+        "weights of the classes, as CLASS=WEIGHT; balanced: all classes count the same")
+        .own()
+        .optional()
+        .list();
     key("trials", trials, "logistic: column with the trials, of which the label counts successes")
         .own()
         .optional()
@@ -140,20 +156,28 @@ struct ObjectiveSettings {
         .list();
     key("accept", accept, "doubts about the data that do not apply, as a refusal names them")
         .list();
-    key("scale", scale, "scaling of the whole data set, before it is divided")
-        .one_of("none standardize unit_rows max:V");
+    key("scale", scale,
+        "scaling of the whole data set, before it is divided; mlp has the default auto")
+        .one_of("none standardize unit_rows max:V auto");
     key("weighting", weighting,
         "samples: every sample counts the same; nodes: every node counts the same")
         .one_of("samples nodes");
     key("partition", partition, "how the rows are divided among the nodes")
         .one_of("iid contiguous sorted dirichlet:A groups:FILE sizes:powerlaw");
     key("l2", l2, "L2 regularization: adds l2/2 times the squared norm of the coefficients")
+        .or_several(l2_path)
         .own()
         .optional();
     key("intercept", intercept, "linear models: add a constant term, which is not regularized")
         .own();
     constexpr double kFarthest = 1e9;
-    key("l1", l1, "adds this multiple of the sum of |x_k|, so that many x_k become 0");
+    key("l1", l1, "adds this multiple of the sum of |x_k|, so that many x_k become 0")
+        .or_several(l1_path);
+    key("folds", folds,
+        "of the cross-validation that chooses among several l1 or l2; 1: local.test_data chooses; "
+        "default: 5")
+        .from(1, 100)
+        .optional();
     key("lower", lower, "least value of each x_k").from(-kFarthest, kFarthest);
     key("upper", upper, "largest value of each x_k").from(-kFarthest, kFarthest);
     key("start", start, "model file to start from (model.safetensors)").file();

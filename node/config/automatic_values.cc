@@ -72,6 +72,23 @@ void complete_steps(Config& config) {
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
 
+// A network has no smoothness from which a step size follows, and no scaling of its own. Noise and
+// robust rules exclude sums of the columns.
+void complete_network(Config& config) {
+  Settings& s = config.shared;
+  const ObjectiveEntry& objective = *find_objective(s.objective.kind);
+  if (objective.data != DataUse::rows || objective.loss_curvature > 0) return;
+  const auto prefer = [&](const std::string& key, std::string& member, const char* value) {
+    if (config.values.at(key).origin != "default") return;
+    member = value;
+    note_value(config, key, member, s.objective.kind);
+  };
+  if (s.algorithm.step_size == 0 && (s.algorithm.kind == "auto" || s.algorithm.kind == "gossip"))
+    prefer("shared.optimizer.kind", s.optimizer.kind, "adam");
+  if (s.objective.kind == "mlp" && !s.privacy.on() && !s.mixing.robust())
+    prefer("shared.objective.scale", s.objective.scale, "auto");
+}
+
 // Replaces algorithm.kind = "auto" or "gossip". config.values keeps the word for the comparison.
 void choose_algorithm(Config& config) {
   AlgorithmSettings& algorithm = config.shared.algorithm;
@@ -214,6 +231,7 @@ void complete_silence_limit(Config& config) {
 void resolve_automatic_values(Config& config) {
   complete_contacts(config);
   complete_topology(config);
+  complete_network(config);
   config.plan = plan_run(config);
   choose_algorithm(config);
   complete_steps(config);

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "consensus/objectives/objective.h"
+#include "consensus/program/penalty_list.h"
 #include "node/config/address_book.h"
 #include "node/config/given_values.h"
 #include "node/config/open_job.h"
@@ -14,6 +15,7 @@
 #include "node/config/token_text.h"
 #include "node/config/warnings.h"
 #include "node/files/file.h"
+#include "node/files/model.h"
 #include "node/studies/config/site_lines.h"
 #include "topology/text.h"
 
@@ -61,6 +63,11 @@ std::string objective_kind(const std::vector<RawEntry>& command_line,
   return option.standard;
 }
 
+// Until the run has chosen among several penalties, the largest stands for them.
+std::string number_or_stand_in(const Option& option, const std::string& text) {
+  return has_several(option, text) ? shortest(PenaltyList::of(text).value().largest()) : text;
+}
+
 // The keys of [shared.objective] as the objective itself reads them.
 std::string objective_json(const Config& config, const std::vector<Option>& table) {
   const std::string section = "shared.objective.";
@@ -68,7 +75,7 @@ std::string objective_json(const Config& config, const std::vector<Option>& tabl
   for (const Option& option : table) {
     const auto value = config.values.find(option.key);
     if (!option.key.starts_with(section) || value == config.values.end()) continue;
-    const std::string& text = value->second.text;
+    const std::string text = number_or_stand_in(option, value->second.text);
     json[option.key.substr(section.size())] =
         option.type == Option::Type::text ? nlohmann::json(text) : nlohmann::json::parse(text);
   }
@@ -225,7 +232,8 @@ Config load_config(const ConfigSources& sources) {
     } else if (option.automatic && value->second.text == "auto") {
       if (option.is_auto) *option.is_auto = true;
     } else if (option.store) {
-      option.store(value->second.text);
+      option.store(number_or_stand_in(option, value->second.text));
+      if (has_several(option, value->second.text)) *option.several = value->second.text;
     }
   }
   config.shared.objective.config = objective_json(config, table);
@@ -268,8 +276,17 @@ bool has_intercept(const ObjectiveSettings& settings) {
 }
 
 bool needs_statistics(const ObjectiveSettings& settings) {
-  return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean" ||
-         !settings.weights.empty() || !settings.trials.empty();
+  return has_intercept(settings) || settings.scale == "standardize" || settings.scale == "auto" ||
+         settings.missing == "mean" || !settings.weights.empty() || !settings.trials.empty() ||
+         !settings.class_weights.empty();
+}
+
+Config with_penalty(Config config, double l1, double l2) {
+  ObjectiveSettings& objective = config.shared.objective;
+  objective.l1 = l1;
+  objective.l2 = l2;
+  objective.config = with_l2(objective.config, l2);
+  return config;
 }
 
 std::map<std::string, std::string> texts_of(const Config& config) {
@@ -337,6 +354,22 @@ std::map<std::string, std::string> shared_values(const Config& config, std::stri
   }
   if (!config.nodes.empty()) result["node.ids"] = ids;
   return result;
+}
+
+// After gossip, each host has its own model of the same run. What they have in common counts.
+std::map<std::string, std::string> values_for_neighbors(const Config& config) {
+  std::map<std::string, std::string> values = shared_values(config);
+  const auto start = values.find("shared.objective.start");
+  if (start == values.end()) return values;
+  try {
+    const Model model = read_model(config.shared.objective.start, "training.");
+    start->second = "a model of " + model.objective + " " + model.settings + " from " +
+                    std::to_string(model.rows) + " rows of " + std::to_string(model.inputs) +
+                    " columns";
+  } catch (const RunError&) {
+    return values;  // a model that has only x
+  }
+  return values;
 }
 
 }  // namespace starling::config

@@ -98,7 +98,8 @@ struct LocalSettings {
         .optional();
     key("data_store", data_store, "folder that keeps the rows on its disk instead of in memory")
         .file();
-    key("test_data", test_data, "held-out test samples; the summary reports the accuracy on them")
+    key("test_data", test_data,
+        "held-out rows, on which the model is measured; {id} is the id of this node")
         .file();
     key("test_labels", test_labels, "labels of the test samples; label=COLUMN of a CSV file")
         .file();
@@ -238,6 +239,10 @@ const NodeAddress& node_address(const Config& config, std::uint32_t id);
 // Errors   ConfigError when a file cannot be read.
 std::map<std::string, std::string> shared_values(const Config& config,
                                                  std::string_view without = {});
+// The same as nodes compare them.
+std::map<std::string, std::string> values_for_neighbors(const Config& config);
+// The configuration of a run that has chosen this penalty.
+Config with_penalty(Config config, double l1, double l2);
 
 // The settings after a switch of the graph. The text is a configuration that has only
 // [shared.topology] and [shared.mixing]. Missing keys get their defaults; a missing number of nodes

@@ -3,6 +3,7 @@
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/objectives/objective.h"
+#include "consensus/program/penalty_list.h"
 #include "consensus/robust/aggregator.h"
 #include "node/config/automatic_values.h"
 #include "node/config/config.h"
@@ -59,8 +60,29 @@ void check_study(const Config& config) {
             "only counts have a dispersion: poisson, or logistic with trials; use \"robust\"");
   refuse_if(!o.cluster.empty() && (o.errors == "model" || o.errors == "quasi"),
             "shared.objective.errors", "shared.objective.cluster needs \"robust\"");
-  refuse_if(o.kind == "softmax" && !o.weights.empty() && config.local.device != "cpu",
-            "local.device", "softmax has weights only on the \"cpu\"");
+  refuse_if(!o.class_weights.empty() && !o.trials.empty(), "shared.objective.class_weights",
+            "a row with trials has both classes; remove one of the two keys");
+}
+
+void check_penalties(const Config& config) {
+  const ObjectiveSettings& o = config.shared.objective;
+  const auto refuse_if = [&](bool conflict, const std::string& key, const char* why) {
+    if (conflict) throw ConfigError(shown(config, "shared.objective." + key) + why);
+  };
+  refuse_if(!o.chooses_penalty() && config.values.contains("shared.objective.folds"), "folds",
+            "has no effect unless l1 or l2 is a list or \"auto\"");
+  if (!o.chooses_penalty()) return;
+  const std::string key = o.l1_path.empty() ? "l2" : "l1";
+  const ObjectiveEntry& objective = *find_objective(o.kind);
+  refuse_if(objective.loss_curvature == 0 || objective.survival, key,
+            "only linear models other than cox choose their penalty; give one number");
+  refuse_if(config.shared.synchrony.contacts(), key,
+            "the mode \"contacts\" cannot choose a penalty; give one number");
+  const auto l1 = PenaltyList::of(o.l1_path), l2 = PenaltyList::of(o.l2_path);
+  refuse_if(
+      l1 && l2 && (l1->is_auto != l2->is_auto || l1->values.size() != l2->values.size()), key,
+      "the values of l1 and l2 form pairs; give two lists of equal length, \"auto\" for both, "
+      "or one number for either");
 }
 
 void check_objective(const Config& config) {
@@ -159,6 +181,7 @@ void check_solver(const Config& config) {
   require(s.objective.offset.empty(), "shared.objective.offset", "no offset");
   require(s.objective.weights.empty(), "shared.objective.weights", "no weights");
   require(s.objective.trials.empty(), "shared.objective.trials", "no trials");
+  require(s.objective.class_weights.empty(), "shared.objective.class_weights", "no weights");
   std::string algorithms;
   for (const AlgorithmEntry& entry : all_algorithms())
     if (entry.local_steps) algorithms += (algorithms.empty() ? "" : ", ") + std::string(entry.name);
@@ -247,6 +270,7 @@ void check_device(const Config& config) {
 
 void complete_settings(Config& config) {
   check_objective(config);
+  check_penalties(config);
   check_study(config);
   resolve_automatic_values(config);
   const Settings& s = config.shared;

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "consensus/program/penalty_list.h"
 #include "node/cli/error.h"
 #include "topology/text.h"
 
@@ -116,7 +117,8 @@ std::string expected_values(const Option& option) {
     for (const auto word : split_words(option.choices))
       text += (text.empty() ? "" : ", ") + std::string(word);
   }
-  return text + (option.automatic ? ", or auto" : "");
+  return text + (option.several ? ", a list of them" : "") +
+         (option.automatic || option.several ? ", or auto" : "");
 }
 
 namespace {
@@ -205,7 +207,21 @@ std::string canonical_real(const Option& option, const RawEntry& entry) {
   return number_text(*value);
 }
 
+std::string canonical_penalties(const Option& option, const RawEntry& entry) {
+  const auto list = PenaltyList::of(entry.value.list.value_or(entry.value.text));
+  if (!list || (list->is_single() && entry.value.type == RawValue::Type::text))
+    refuse(option, entry);
+  if (list->is_auto) return list->values[0] == 1 ? "auto" : "auto:" + number_text(list->values[0]);
+  std::string text;
+  for (const double value : list->values) text += (text.empty() ? "" : ",") + number_text(value);
+  return text;
+}
+
 }  // namespace
+
+bool has_several(const Option& option, std::string_view canonical) {
+  return option.several && !number_in<double>(canonical);
+}
 
 std::string canonical_value(const Option& option, const RawEntry& entry) {
   if (option.automatic && is_text(entry) && entry.value.text == "auto") return "auto";
@@ -216,7 +232,7 @@ std::string canonical_value(const Option& option, const RawEntry& entry) {
     case Option::Type::integer:
       return canonical_integer(option, entry);
     case Option::Type::real:
-      return canonical_real(option, entry);
+      return option.several ? canonical_penalties(option, entry) : canonical_real(option, entry);
     case Option::Type::flag:
       if (entry.value.text != "true" && entry.value.text != "false") refuse(option, entry);
       return entry.value.text;
@@ -231,12 +247,15 @@ std::string canonical_value(const Option& option, const RawEntry& entry) {
 
 std::string toml_value(const Option& option, std::string_view canonical) {
   const bool text = option.type == Option::Type::text || option.type == Option::Type::ids;
-  return text || canonical == "auto" ? toml_quoted(canonical) : std::string(canonical);
+  return text || canonical == "auto" || has_several(option, canonical) ? toml_quoted(canonical)
+                                                                       : std::string(canonical);
 }
 
 std::string exact_value(const Option& option, const std::string& canonical) {
   const bool real = option.type == Option::Type::real || option.type == Option::Type::number;
-  if (!real || canonical == "auto" || number_in<std::int64_t>(canonical)) return canonical;
+  if (!real || canonical == "auto" || has_several(option, canonical) ||
+      number_in<std::int64_t>(canonical))
+    return canonical;
   return with_digits(number_in<double>(canonical).value_or(0), 17);
 }
 

@@ -85,6 +85,10 @@ Option& Option::auto_sets(bool& flag) {
   is_auto = &flag;
   return *this;
 }
+Option& Option::or_several(std::string& text) {
+  several = &text;
+  return *this;
+}
 Option& Option::optional() {
   standard.clear();
   return *this;

@@ -34,9 +34,10 @@ struct Option {
   // "groups:FILE" for a path.
   std::string choices;
   double least = 0, most = kUnlimited;
-  bool above_least = false;  // `least` itself is not accepted
-  bool automatic = false;    // "auto" is accepted
-  bool* is_auto = nullptr;   // it sets this member
+  bool above_least = false;        // `least` itself is not accepted
+  bool automatic = false;          // "auto" is accepted
+  bool* is_auto = nullptr;         // it sets this member
+  std::string* several = nullptr;  // this member takes a PenaltyList that is no single number
   bool path = false;
   bool takes_literal = false, takes_list = false;  // TOML types that stand for a text
   bool objective_only = false;                     // only for objectives that read the key
@@ -50,6 +51,7 @@ struct Option {
   Option& list();
   Option& or_auto();
   Option& auto_sets(bool& flag);
+  Option& or_several(std::string& text);
   Option& optional();
   Option& own();
 };
@@ -121,6 +123,9 @@ std::vector<RawEntry> environment_entries(const std::map<std::string, std::strin
 // The canonical text of a value: integers in decimal, reals in the shortest form, absolute paths.
 // Errors  ConfigError "PLACE: KEY = VALUE: expected ...".
 std::string canonical_value(const Option& option, const RawEntry& entry);
+
+// Whether that text belongs to Option::several.
+bool has_several(const Option& option, std::string_view canonical);
 
 // A canonical value in a TOML file.
 std::string toml_value(const Option& option, std::string_view canonical);

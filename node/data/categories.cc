@@ -185,8 +185,10 @@ void encode_categories(Dataset& data, const std::vector<Variable>& variables) {
     encoding.source = sources[ordered.size()];
     changes |= agreed.has_levels() || encoding.source != ordered.size();
     Variable& own = ordered.emplace_back(data.form.variables[encoding.source]);
+    const bool are_same = own.levels == agreed.levels;
+    NameIndex places(are_same ? std::vector<std::string>() : agreed.levels);
     for (const std::string& level : own.levels) {
-      const auto found = find_name(agreed.levels, level);
+      const auto found = are_same ? encoding.positions.size() : places.find(level);
       if (!found)
         throw ConfigError("the levels of this run are fixed: " + data.form.title(own) +
                           ": unknown level " + double_quoted(level) + ": expected one of " +

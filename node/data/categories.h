@@ -10,7 +10,7 @@ namespace starling::data {
 // A table is first read with one value for each variable: a number, or the position of a level.
 // When the levels of all hosts are known, each category becomes indicators.
 
-inline constexpr std::size_t kMaxLevels = 1000;
+inline constexpr std::size_t kMaxLevels = 100'000;
 
 // Sorts the levels of each category, without duplicates, and puts its reference first.
 //

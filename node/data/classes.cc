@@ -59,6 +59,18 @@ std::optional<std::size_t> find_name(const std::vector<std::string>& names, std:
   return static_cast<std::size_t>(found - names.begin());
 }
 
+NameIndex::NameIndex(const std::vector<std::string>& names) {
+  for (std::size_t k = 0; k < names.size(); ++k) exact_.emplace(names[k], k);
+}
+
+std::optional<std::size_t> NameIndex::find(const std::string& name) {
+  if (const auto found = exact_.find(name); found != exact_.end()) return found->second;
+  if (folded_.empty())
+    for (const auto& [known, place] : exact_) folded_.emplace(folded(known), place);
+  const auto found = folded_.find(folded(name));
+  return found == folded_.end() ? std::nullopt : std::optional(found->second);
+}
+
 std::vector<std::size_t> places_of_names(const std::vector<std::string>& names,
                                          const std::vector<std::string>& among) {
   std::vector<std::size_t> places(names.size(), kNowhere);

@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "node/data/data.h"
@@ -48,5 +49,15 @@ void number_classes(Dataset& data, std::string_view place);
 //         4 rows each on average.
 void refuse_targets(const std::vector<std::string>& names, std::uint64_t rows,
                     std::string_view place);
+
+// find_name() for many names, which differ in more than case and blanks.
+class NameIndex {
+ public:
+  explicit NameIndex(const std::vector<std::string>& names);
+  std::optional<std::size_t> find(const std::string& name);
+
+ private:
+  std::unordered_map<std::string, std::size_t> exact_, folded_;
+};
 
 }  // namespace starling::data

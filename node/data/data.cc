@@ -15,6 +15,7 @@
 #include "node/data/loaders/numbers.h"
 #include "node/data/loaders/parts.h"
 #include "node/data/loaders/records.h"
+#include "node/data/row_weights.h"
 #include "node/data/similar_names.h"
 #include "node/studies/data/disclosure.h"
 
@@ -89,8 +90,7 @@ void refuse_columns(const Parts& parts, const TableOptions& options) {
         std::pair("reference", options.reference.empty()),
         std::pair("site_effects", options.site.empty()),
         std::pair("offset", options.offset.empty()),
-        std::pair("exposure", options.exposure.empty()),
-        std::pair("weights", options.weights.empty()), std::pair("time", options.time.empty()),
+        std::pair("exposure", options.exposure.empty()), std::pair("time", options.time.empty()),
         std::pair("cluster", options.cluster.empty()), std::pair("trials", options.trials.empty())})
     if (!absent) parts.fail("is not a table: remove the key " + std::string(key));
 }
@@ -223,6 +223,9 @@ Dataset describe_rows(Parts& parts, LabelKind kind, const DataStore& store,
     data.row_begin.clear();
     for (std::uint64_t row = 0; row <= parts.choice().passed(); ++row) data.row_begin.push_back(0);
   }
+  if (!trained) data.class_weights = options.class_weights;
+  if (!trained && !options.weights.empty() && data.form.variables.empty())
+    read_weights(parts.files(), options.weights, data);
   data.seal();
   return data;
 }
@@ -264,6 +267,7 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.offset = settings.offset;
   options.exposure = settings.exposure;
   options.weights = settings.weights;
+  options.class_weights = split_names("shared.objective.class_weights", settings.class_weights);
   options.time = settings.time;
   options.entry = settings.entry;
   options.strata = split_names("shared.objective.strata", settings.strata);
@@ -272,7 +276,7 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.counts = find_objective(settings.kind)->counts;
   options.survival = find_objective(settings.kind)->survival;
   options.needs_label = settings.kind != "vectors" && settings.kind != "matrix_factorization";
-  options.two_classes = settings.kind == "logistic";
+  options.two_classes = find_objective(settings.kind)->has_two_classes();
   options.all_levels = !settings.intercept && settings.scale != "standardize";
   options.features = settings.features;
   options.header = settings.header;
@@ -295,6 +299,11 @@ Dataset load_rows(const std::string& file, const std::string& labels, LabelKind 
 
 Dataset load_dataset(const DataFiles& files, LabelKind kind, const DataStore& store,
                      const TableOptions& options) {
+  if (const Dataset* const offered = OfferedTable::rows(files.name)) {
+    Dataset rows = *offered;
+    if (!options.keeps_narrow) rows.widen();
+    return rows;
+  }
   return load_described(Parts(files), kind, store, options, nullptr);
 }
 
@@ -438,6 +447,7 @@ starling_data Dataset::view() const {
   result.stratum = or_null(stratum);
   result.cluster = or_null(cluster);
   result.trials = or_null(trials);
+  result.fold = or_null(fold);
   result.shift = or_null(shift);
   if (narrow.empty()) return result;
   require(intercept && factor.size() + 1 == columns, "narrow rows have a scaling and an intercept");

@@ -38,7 +38,8 @@ struct Dataset {
         entry(store),
         stratum(store),
         cluster(store),
-        trials(store) {}
+        trials(store),
+        fold(store) {}
 
   std::uint64_t columns = 0, classes = 0;  // classes = 0: the labels are real values, or absent
   Array<std::uint64_t> row_begin;          // rows + 1
@@ -48,14 +49,18 @@ struct Dataset {
   // scaling and the intercept, which only view() adds.
   Array<float> narrow;
   Array<double> label;  // empty: no labels
-  // Of each row; empty: none. Until scale_columns(), they are the last columns instead.
+  // Of each row; empty: none. Until scale_columns(), a table has them as its last columns instead.
   Array<double> offset, weight;
   double mean_weight = 1;  // over all hosts; `weight` is divided by it
+  // Until scale_columns(): whether `weight` came beside the rows; and the key class_weights.
+  bool has_own_weights = false;
+  std::vector<std::string> class_weights;
+  bool stays_sparse = false;  // "standardize" leaves it to the intercept to center such rows
   // Of each row, as in starling_data; empty: none. They are no columns, and never leave the host.
-  Array<double> time, entry, stratum, cluster, trials;
+  Array<double> time, entry, stratum, cluster, trials, fold;
   static constexpr std::array kRowTerms = {&Dataset::offset, &Dataset::weight,  &Dataset::time,
                                            &Dataset::entry,  &Dataset::stratum, &Dataset::cluster,
-                                           &Dataset::trials};
+                                           &Dataset::trials, &Dataset::fold};
   enum class Label { plain, count, event } label_kind = Label::plain;  // of a Poisson or Cox model
   TableForm form;
   bool sparse_levels = false;  // encode_categories() may make the rows sparse
@@ -125,7 +130,7 @@ struct TableOptions {
   std::vector<std::string> names, missing_codes, categorical, reference;  // as their keys
   std::vector<std::string> accept;  // doubts that do not apply: NAME, or NAME=COLUMN
   std::string event, offset, exposure, weights, time, entry, cluster, trials;
-  std::vector<std::string> strata;
+  std::vector<std::string> strata, class_weights;
   bool survival = false;       // a label is 1 for an event, else 0
   bool two_classes = false;    // more are an error
   bool sparse_levels = false;  // as in Dataset
@@ -160,6 +165,7 @@ Dataset load_dataset(const std::string& file, const std::string& labels = {},
 //                centered; a sparse set becomes dense
 //   unit_rows    a / |a|; a row of zeros stays as it is
 //   max:V        a / V
+//   auto         none if the largest column has a size near 1; else standardize, but stay sparse
 //
 // An intercept is a column of ones without a penalty. Next to raw columns it would slow down every
 // algorithm. As the intercept is free, other variables have the same optimum, so the rows become

@@ -8,13 +8,14 @@
 #include "node/data/column_notes.h"
 #include "node/data/data.h"
 #include "node/data/loaders/loaders.h"
+#include "node/data/row_weights.h"
 #include "node/data/statistics.h"
 #include "topology/text.h"
 
 namespace starling::data {
 namespace {
 
-constexpr std::string_view kScaleRules[] = {"none", "standardize", "unit_rows", "max:V"};
+constexpr std::string_view kScaleRules[] = {"none", "standardize", "unit_rows", "max:V", "auto"};
 
 void make_dense(Dataset& data) {
   if (data.dense()) return;
@@ -179,6 +180,15 @@ void rescale(const Dataset& from, Dataset& data, std::string_view rule) {
   data.seal();
 }
 
+// A network starts with weights for inputs of about this size, and its steps fit them.
+bool has_usual_size(const Statistics& statistics, std::uint64_t columns) {
+  constexpr double kFactor = 10;
+  double largest = 0;
+  for (std::uint64_t j = 0; j < columns; ++j)
+    largest = std::max(largest, std::hypot(statistics.mean[j], statistics.deviation[j]));
+  return largest <= kFactor && largest >= 1 / kFactor;
+}
+
 LabelKind labels_like(const Dataset& trained) {
   return trained.class_names.empty() ? LabelKind::values : LabelKind::classes;
 }
@@ -196,6 +206,7 @@ void match_scaling(Dataset& test, const Dataset& data, std::string_view rule,
   test.classes = data.classes;
   if (test.fills_missing) fill_missing(test, data.fill);
   scale_rows(test, rule);
+  if (!test.dense()) test.shift = data.shift;
   rescale(data, test, rule);
 }
 
@@ -209,8 +220,8 @@ double divisor_of(std::string_view rule) {
 }
 
 void scale_rows(Dataset& data, std::string_view rule) {
-  if (rule == "standardize" && data.form.variables.empty()) make_dense(data);
-  if (rule == "standardize") return;
+  if (rule == "standardize" && data.form.variables.empty() && !data.stays_sparse) make_dense(data);
+  if (rule == "standardize" || rule == "auto") return;
   if (rule == "unit_rows" && data.fills_missing && data.fill.empty())
     throw ConfigError(
         "scale = unit_rows: a row needs all its values; use missing = \"drop\" instead of "
@@ -228,7 +239,9 @@ void scale_rows(Dataset& data, std::string_view rule) {
 
 void scale_columns(Dataset& data, Statistics statistics, std::string_view rule, bool intercept,
                    double ridge) {
-  const bool standardize = rule == "standardize", dense = data.dense();
+  const bool standardize =
+      rule == "standardize" || (rule == "auto" && !has_usual_size(statistics, data.columns));
+  const bool dense = data.dense();
   const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
   // Narrow rows round differently. A small set gains little, and keeps the bits of its text.
@@ -236,7 +249,9 @@ void scale_columns(Dataset& data, Statistics statistics, std::string_view rule, 
   if (!intercept ||
       (!data.narrow.empty() && statistics.present.at(0) * data.columns < kLeastNarrowValues))
     data.widen();
+  const auto of_weights = std::span(statistics.mean).last(weight_columns(data, data.classes));
   split_row_terms(data, statistics.mean);
+  apply_weights(data, of_weights);
   statistics.present = Words();
   if (!statistics.mean.empty()) statistics.mean.resize(data.columns);
   if (data.fills_missing) fill_missing(data, statistics);
@@ -273,8 +288,8 @@ void scale_columns(Dataset& data, Statistics statistics, std::string_view rule, 
 
 void scale_dataset(Dataset& data, std::string_view rule, bool intercept, double ridge) {
   scale_rows(data, rule);
-  const bool needed =
-      intercept || rule == "standardize" || data.fills_missing || !data.form.only_numbers();
+  const bool needed = intercept || rule == "standardize" || rule == "auto" || data.fills_missing ||
+                      !data.form.only_numbers() || summed_columns(data) > data.columns;
   scale_columns(data, needed ? statistics_of(data) : Statistics(), rule, intercept, ridge);
 }
 

@@ -16,8 +16,8 @@ namespace {
 // docs/reference/data.md explains them, and studies.md those about sites.
 constexpr auto kDoubtNames = std::to_array<std::string_view>(
     {"censored_values", "column_order", "dates", "first_index", "first_line", "later_hosts",
-     "nines", "partitions", "repeated_persons", "row_numbers", "same_rows", "similar_levels",
-     "sites_differ", "thousands", "totals"});
+     "new_levels", "nines", "partitions", "repeated_persons", "row_numbers", "same_rows",
+     "similar_levels", "sites_differ", "thousands", "totals"});
 
 }  // namespace
 

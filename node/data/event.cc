@@ -41,11 +41,11 @@ void put_event_last(std::vector<std::string>& classes, const TableOptions& optio
   std::rotate(event, event + 1, classes.end());
 }
 
-void require_two_classes(const Dataset& data) {
+void require_two_classes(const Dataset& data, const std::string& kind) {
   const auto& names = data.class_names;
   if (names.size() == 2 || data.label.empty()) return;
   std::string text =
-      "logistic: needs data with 2 classes; this data has " + std::to_string(names.size());
+      kind + ": needs data with 2 classes; this data has " + std::to_string(names.size());
   if (const std::string label = label_of(data); !label.empty())
     text += " in " + double_quoted(label);
   text += ": " + double_quoted(names);

@@ -36,7 +36,7 @@ class Threshold {
 void put_event_last(std::vector<std::string>& classes, const TableOptions& options);
 
 // Errors  ConfigError with label and classes, unless there are two of them.
-void require_two_classes(const Dataset& data);
+void require_two_classes(const Dataset& data, const std::string& kind);
 
 // Tells the user which class the sorted order has made the event, unless the classes are numbers.
 void note_event(Dataset& data);

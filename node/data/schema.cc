@@ -313,6 +313,8 @@ Dataset concatenate(std::span<const Dataset> parts) {
   all.label_kind = parts[0].label_kind;
   all.class_names = parts[0].class_names;
   all.fills_missing = parts[0].fills_missing;
+  all.has_own_weights = parts[0].has_own_weights;
+  all.class_weights = parts[0].class_weights;
   all.row_begin.push_back(0);
   const bool is_narrow =
       std::ranges::none_of(parts, [](const Dataset& part) { return part.narrow.empty(); });

@@ -12,6 +12,7 @@
 #include "consensus/kernels/vectorized.h"
 #include "node/cli/error.h"
 #include "node/data/loaders/loaders.h"
+#include "node/data/row_weights.h"
 
 namespace starling::data {
 namespace {
@@ -227,12 +228,15 @@ double to_double(const Limbs& value) {
 }  // namespace
 
 std::vector<std::int16_t> exponents_of(const Dataset& data) {
-  std::vector<double> sizes(data.columns, 0.0);
+  std::vector<double> sizes(summed_columns(data), 0.0);
   double* const largest = sizes.data();
+  // If the value is NaN, std::max returns its first argument.
+  const auto add = [=](std::size_t j, double value) {
+    largest[j] = std::max(largest[j], std::abs(value));
+  };
   visit_values(
-      data, [=](std::size_t j) { __builtin_prefetch(largest + j); },
-      // If the value is NaN, std::max returns its first argument.
-      [=](std::size_t j, double value) { largest[j] = std::max(largest[j], std::abs(value)); });
+      data, [=](std::size_t j) { __builtin_prefetch(largest + j); }, add);
+  for_each_weight(data, add);
   std::vector<std::int16_t> exponents(sizes.size(), kNoValue);
   for (std::size_t j = 0; j < sizes.size(); ++j)
     if (sizes[j] > 0) exponents[j] = static_cast<std::int16_t>(std::ilogb(sizes[j]) + 1);
@@ -240,7 +244,7 @@ std::vector<std::int16_t> exponents_of(const Dataset& data) {
 }
 
 Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
-  const std::size_t columns = data.columns;
+  const std::size_t columns = summed_columns(data);
   Words all((kSumWords + data.fills_missing) * columns);
   std::uint64_t *const sums = all.data(), *const missing = sums + kSumWords * columns;
   const bool counts_missing = data.fills_missing;
@@ -262,6 +266,7 @@ Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
     add_value(static_cast<std::int64_t>(std::rint(scaled)), sums + kSumWords * j);
   };
   if (!add_dense_values(data, exponents, sums)) visit_values(data, ahead, add);
+  for_each_weight(data, add);
   for (std::size_t j = 0; j < columns; ++j) make_room_for_carries(sums + kSumWords * j);
   return all;
 }

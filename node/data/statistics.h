@@ -12,6 +12,7 @@ namespace starling::data {
 //
 // A value becomes the whole number q = round(a 2^(62 - e)), with one exponent e for each column.
 // Sums of whole numbers are exact, so neither the order of the rows nor that of the hosts matters.
+// The columns of the weights (row_weights.h) follow those of the rows.
 
 using Words = std::vector<std::uint64_t>;
 

@@ -17,6 +17,7 @@
 
 #include <utility>
 #include "node/cli/forks.h"
+#include "node/files/figures.h"
 #include "node/files/file.h"
 #include "node/files/result_file.h"
 #include "node/files/safetensors.h"
@@ -391,6 +392,8 @@ void add_check(nlohmann::ordered_json& summary, const Progress& progress) {
   summary["confirmed"] = progress.is_confirmed;
   if (const Progress::Check& check = progress.check; check.sums > 0)
     summary["check"] = {{"sums", check.sums}, {"objective_before", check.value_before}};
+  if (progress.path) summary["penalty"] = json_of(*progress.path);
+  if (progress.test) summary["test"] = json_of(*progress.test);
 }
 
 }  // namespace starling::files

@@ -106,11 +106,13 @@ void judge_optimum(Lockstep<Real>& lockstep, const SimView& view, const SimRefer
     if (view.settings->membership.on_death != "adopt" &&
         !std::ranges::binary_search(view.members, i))
       continue;
+    if (const auto& path = lockstep.runner(0).progress().path)
+      reference.shards[i]->set_l2(path->best().l2);
     reference.shards[i]->gradient<Real>(x.data(), gradient.data());
     sum += reference.weights[i] * gradient.template cast<double>();
     weight += reference.weights[i];
   }
-  sum = shortest_subgradient(mean, sum / weight, *view.parameters,
+  sum = shortest_subgradient(mean, sum / weight, lockstep.context(0).parameters(),
                              reference.shards[view.members[0]]->data());
   if (const double norm = sum.norm(); !(norm <= target))
     verdict.violations.push_back("optimum: the gradient norm of the members is " +

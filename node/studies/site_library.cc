@@ -5,11 +5,14 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "consensus/descent/scoring.h"
 #include "consensus/studies/objectives/cell_limits.h"
 #include "node/config/open_job.h"
 #include "node/data/experiment/experiment.h"
+#include "node/files/figures.h"
 #include "node/runtime/discovery/keys.h"
 #include "node/studies/data/site_checks.h"
+#include "node/studies/lent_rows.h"
 #include "node/studies/site_fit.h"
 
 namespace starling::tools {
@@ -40,6 +43,12 @@ class Site {
   Json dispatch(const Json& request, Buffers buffers) {
     const std::string what = request.at("what");
     if (what == "open") return open(request);
+    if (what == "score") return begin_scoring(request, buffers);
+    if (what == "totals") return take_totals(buffers);
+    if (what == "words") {
+      std::ranges::copy(words_, static_cast<std::uint64_t*>(buffers[0]));
+      return nullptr;
+    }
     if (!links_) throw RunError("this Site is not open");
     const std::chrono::milliseconds timeout(request.value("milliseconds", 0));
     if (what == "next") return next_event(*links_, timeout);
@@ -62,6 +71,11 @@ class Site {
       fit_.reset();
       fit_.emplace(*links_, without(config_with(request), request.at("sitting_out")), id_,
                    request.at("run"), table_in(request, buffers), request.at("out"));
+    } else if (what == "fit matrix") {
+      fit_.reset();
+      fit_.emplace(*links_, config_for_matrix(request), id_, request.at("run"),
+                   ColumnTable{kTableName, request.at("rows"), {}, lent_rows(request, buffers)},
+                   request.at("out"));
     } else if (what == "abandon" && fit_) {
       fit_->abandon();
     }
@@ -116,8 +130,35 @@ class Site {
             {"shared", shared_values(config_)}};
   }
 
-  Config config_with(const Json& request) const {
+  // A matrix has the limits of any array of a node, which has no cells.
+  Config config_for_matrix(const Json& request) const {
+    Config config = config_with(request, {"local.min_rows", "local.min_level_rows"});
+    config.shared.objective.penalizes_sum = request.at("penalizes_sum");
+    return config;
+  }
+
+  // These two answer with the number of words to add next, or with the figures.
+  Json begin_scoring(const Json& request, Buffers buffers) {
+    scoring_.emplace(lent_scores(request, buffers));
+    return next_words();
+  }
+  Json take_totals(Buffers buffers) {
+    scoring_.value().take({static_cast<const std::uint64_t*>(buffers[0]), words_.size()});
+    return next_words();
+  }
+  Json next_words() {
+    if (scoring_.value().is_done()) {
+      const std::string figures = files::json_of(scoring_.value().figures()).dump();
+      scoring_.reset();
+      return {{"figures", figures}};
+    }
+    words_ = scoring_.value().words();
+    return {{"words", words_.size()}};
+  }
+
+  Config config_with(const Json& request, const std::vector<std::string>& own_defaults = {}) const {
     ConfigSources sources = config_.sources;
+    for (const std::string& key : own_defaults) sources.program_defaults.erase(key);
     for (const Json& text : request.at("set")) sources.set.push_back(text);
     Config config = load_config(sources);
     if (book_of(config) != book_of(config_))
@@ -240,6 +281,8 @@ class Site {
   NodeId id_ = 0;
   std::optional<SiteLinks> links_;
   std::optional<SiteFit> fit_;
+  std::optional<Scoring> scoring_;
+  Scoring::Words words_;
 };
 
 }  // namespace

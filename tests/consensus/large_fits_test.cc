@@ -62,7 +62,7 @@ std::unique_ptr<Objective> objective_of(const char* kind, const starling_data& d
   const starling_objective_request request{STARLING_OBJECTIVE_ABI, node,  nodes, STARLING_FLOAT64,
                                            "{\"l2\":1e-5}",        &data, "{}"};
   auto objective = std::make_unique<Objective>(*find_objective(kind)->vtable, request, false);
-  if (may_copy) objective->allow_copies(request);
+  if (may_copy) objective->allow_copies();
   return objective;
 }
 

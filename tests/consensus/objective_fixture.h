@@ -135,7 +135,8 @@ inline std::vector<ObjectiveCase> objective_cases() {
       if (vectors) cases.push_back({name + "_given", &entry, "{}", sample_rows(1, 9, 0, false, 4)});
       continue;
     }
-    const std::uint64_t classes = !entry.classifies ? 0 : entry.name == "logistic" ? 2 : 4;
+    const bool is_binary = name == "logistic" || name == "squared_hinge";
+    const std::uint64_t classes = !entry.classifies ? 0 : is_binary ? 2 : 4;
     if (name == "cnn") {
       const std::string small = R"({"l2": 0.05, "layers": "convolution:2:3,max:2,dense:3"})";
       const std::string mean = R"({"layers":"average:2,convolution:3:3","activation":"gelu",)"
@@ -168,6 +169,8 @@ inline std::vector<ObjectiveCase> objective_cases() {
   }
   for (ObjectiveCase& one : cases) {
     if (one.entry->counts) make_counts(one.data);
+    if (one.entry->name == "gamma")
+      for (double& label : one.data.label) label += 0.5;
     if (one.entry->survival) make_times(one.data);
   }
   return cases;

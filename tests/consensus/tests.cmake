@@ -9,7 +9,7 @@ starling_tests(consensus_tests MODULE consensus FOLDER consensus LABELS consensu
     spectrum_estimate_test stopping_test switch_test weights_setting_test methods_test privacy_test
     rounded_mix_test
     exact_sum_test fits_test tracked_fits_test short_mixes_test stability_test wide_fits_test
-    large_fits_test team_test
+    large_fits_test team_test held_out_test
   SWEEPS "*"
   LIBRARIES starling::execution)
 # This test replaces operator new to count allocations.

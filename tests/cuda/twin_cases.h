@@ -23,6 +23,15 @@ inline std::vector<ObjectiveCase> long_cases() {
   cases.push_back({"poisson_long", find_objective("poisson"), R"({"l2":0.05})",
                    with_row_terms(sample_rows(17000, 3, 0, false, 6))});
   make_counts(cases.back().data);
+  for (const bool sparse : {false, true})
+    for (const std::string kind : {"gamma", "tweedie", "huber", "squared_hinge", "softmax"}) {
+      const std::uint64_t classes = kind == "softmax" ? 3 : kind == "squared_hinge" ? 2 : 0;
+      SampleRows rows = with_row_terms(sample_rows(3000, 9, classes, sparse, 6));
+      if (kind == "softmax") rows.offset.clear();
+      for (double& label : rows.label) label = classes > 0 ? label : 0.1 + std::abs(label);
+      cases.push_back({kind + (sparse ? "_rows_sparse" : "_rows"), find_objective(kind),
+                       R"({"l2":0.05})", rows});
+    }
   return cases;
 }
 

@@ -60,8 +60,11 @@ class Predictions(Study):
         shouted = table.assign(smoker=table.smoker.str.upper()).rename(columns=str.upper)
         self.close(self.predict(shouted, "--probabilities", sep=";"), expected)
         self.close(self.evaluate(table)["auc"], roc_auc_score(table.died, expected.round(12)))
-        done = self.apply("predict", "stage,smoker\n2,never\n9,pipe\n", code=2)
-        self.assertRegex(done.stderr, "new.csv:3: .*smoker.*'pipe' is an unknown level")
+        done = self.apply("predict", "stage,smoker\n9,current\n9,pipe\n", "--probabilities")
+        self.assertRegex(done.stderr, "smoker.* not seen in 1 row.*pipe.*new_levels")
+        self.assertEqual(*done.stdout.split())
+        done = self.apply("predict", table.assign(smoker=table.smoker.str[0]), code=2)
+        self.assertIn("new_levels=smoker", done.stderr)
         self.assertEqual(done.stdout, "")
 
     def test_classes_stay_text(self):

@@ -160,6 +160,8 @@ class Display:
     def _overview(self, nodes: list[Node]) -> str:
         reports = [node.progress for node in nodes]
         newest = max(reports, key=lambda report: report.get("step", 0), default={})
+        if "penalties" in newest:
+            return f"penalties compared: {newest['penalties']}"
         return (
             f"step {self._step(nodes)}, objective {number(newest.get('objective'), 10)},"
             f" gradient bound {number(newest.get('gradient_bound'))},"

@@ -13,7 +13,8 @@ from launcher.display import number
 from launcher.processes import output_of
 from launcher.project import find_program
 
-LINEAR_MODELS = ("least_squares", "logistic", "poisson", "softmax", "cox")
+LINEAR_MODELS = ("least_squares", "logistic", "poisson", "gamma", "tweedie", "huber", "softmax",
+                 "squared_hinge", "cox")
 MOST_TERMS = 200
 LARGEST_MODEL = 1 << 22  # bytes; a larger one has far more terms than anybody reads
 FACTS = ("label", "event", "base_class", "time", "entry", "strata", "trials", "offset", "exposure",

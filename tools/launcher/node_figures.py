@@ -109,7 +109,8 @@ def figures_of_nodes(out: pathlib.Path, config: Json) -> Json:
             "predicted": mixing.get("contraction_promised"),
         },
         "mixing": mixing,
-        **{key: last[key] for key in ("warning", "reason", "check") if last.get(key)},
+        **{key: last[key] for key in ("warning", "reason", "check", "penalty", "test")
+           if last.get(key)},
         "views": views,
         "nodes_detail": [
             found.get(i, {"id": i, "status": NOT_COLLECTED if i in elsewhere else "missing"})

@@ -109,7 +109,8 @@ class Nodes:
         if report.get("evaluates"):
             node.evaluates = True
             return
-        if any(report.get(key) != node.progress.get(key) for key in ("step", "check_sums")):
+        if any(report.get(key) != node.progress.get(key)
+               for key in ("step", "check_sums", "choice_sums")):
             node.step_changed = time.monotonic()
         self.started = self.started or bool(report.get("step"))
         node.progress = report

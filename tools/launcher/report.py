@@ -6,7 +6,7 @@ import math
 import pathlib
 import re
 
-from launcher import charts
+from launcher import charts, held_out
 from launcher.display import number
 from launcher.result_file import write_result
 from launcher.results import count, gossips, size, status_text
@@ -133,7 +133,8 @@ def write_report(
 
     hides_cells  leaves out the figures that follow from the counts of the label
     """
-    table = [row for row in table if not (hides_cells and row[0].startswith(OF_THE_LABEL))]
+    table = [row for row in table if not (hides_cells and row[0].startswith(OF_THE_LABEL))
+             and row not in held_out.rows(summary)]
     failed = "".join(f'<p class="bad">{html.escape(line)}</p>\n' for line in failures)
     figures = "".join(
         f"<tr><th>{html.escape(name)}<td>{html.escape(value)}</tr>\n" for name, value in table
@@ -153,7 +154,7 @@ def write_report(
     else:
         parts = run
     settings = charts.code("Configuration", chosen_settings(config) if estimates else config)
-    body = f"{failed}{parts}\n{settings}"
+    body = f"{failed}{held_out.section(summary)}{parts}\n{settings}"
     path = out / "report.html"
     write_result(path, charts.page(title, body))
     return path

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 
+from launcher import held_out
 from launcher.display import number
 from launcher.processes import output_of
 from launcher.project import ROOT, RunError
@@ -168,12 +169,13 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     if isinstance(get("schedule"), dict):
         table.append(("graph", _schedule(get("schedule"))))
     accuracy = get("accuracy") or {}
-    for part in ("train", "test"):
+    for part in ("train",) if get("test") else ("train", "test"):
         if isinstance(accuracy.get(part), (int, float)):
             table.append((f"accuracy, {part}", f"{100 * accuracy[part]:.2f} %"))
     for key, name in (("r2", "R2"), ("rmse", "RMSE")):  # of a regression
         if key in summary:
             table.append((name, number(get(key), 6)))
+    table += held_out.rows(summary)
     if privacy := get("privacy"):
         epsilon = privacy.get("epsilon", privacy.get("epsilon_estimate"))
         spent = f"epsilon {number(epsilon)} at delta {privacy['delta']:g}"

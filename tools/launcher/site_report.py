@@ -5,7 +5,7 @@ import pathlib
 import re
 import sys
 
-from launcher import charts, run_folder
+from launcher import charts, held_out, run_folder
 from launcher.estimates import read_estimates
 from launcher.project import RunError, UsageError
 from launcher.report import chosen_settings
@@ -32,6 +32,7 @@ def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
     launched = source.read_text(encoding="utf-8", errors="replace") if source.is_file() else ""
     body = "\n".join([
         estimates.section or "<p>This node has no table of estimates.</p>",
+        held_out.section(summary),
         "<h2>Run</h2>",
         charts.table(["status", "algorithm", "steps", "sent by this site"], [run], 2),
         charts.code("Configuration", chosen_settings(text, launched)),

@@ -17,14 +17,16 @@ using Json = nlohmann::ordered_json;
 constexpr std::size_t kMostShown = 20, kMostCounted = 1000;  // classes in a confusion matrix
 
 // R2 = 1 - (sum of squared errors) / (sum of squared distances of the labels to their mean)
-Json evaluate_numbers(Predictions& predictions, const Dataset& rows, bool counts) {
+Json evaluate_numbers(Predictions& predictions, const Dataset& rows, RowLoss loss) {
+  const bool counts = loss.has_log_link();
   const auto m = static_cast<double>(rows.rows());
   double mean = 0, errors = 0, spread = 0, deviance = 0;
   for (const double label : rows.label) mean += label / m;
   for (std::uint64_t row = 0; row < rows.rows(); ++row) {
     const double label = rows.label[row], expected = predictions.next_row()[0],
                  off = expected - label;
-    if (counts) deviance += 2 * (off + (label > 0 ? label * std::log(label / expected) : 0));
+    if (double z = std::log(expected); counts)
+      deviance += 2 * loss_derivatives(loss, label, 1, &z, nullptr, 1).value();
     errors += off * off;
     spread += (label - mean) * (label - mean);
   }
@@ -67,11 +69,10 @@ Json evaluate_times(Predictions& predictions, const Dataset& rows) {
   return result;
 }
 
-// log loss = mean of -log(probability of the true class). A network with loss = "mse" has no
-// probabilities.
+// log loss = mean of -log(probability of the true class), if the model has probabilities.
 Json evaluate_classes(Predictions& predictions, const Dataset& rows, const Model& model) {
   const std::size_t classes = model.classes.size();
-  const bool squared = Json::parse(model.settings).value("loss", "") == "mse";
+  const bool has_loss = predictions.predictor().has_probabilities();
   std::vector<std::vector<std::uint64_t>> counts;
   if (classes <= kMostCounted) counts.assign(classes, std::vector<std::uint64_t>(classes, 0));
   std::uint64_t correct = 0, cases = 0;
@@ -98,7 +99,7 @@ Json evaluate_classes(Predictions& predictions, const Dataset& rows, const Model
   const auto m = static_cast<double>(cases);
   Json result{{"rows", rows.rows()},
               {"accuracy", static_cast<double>(correct) / m},
-              {"log_loss", squared ? Json(nullptr) : Json(loss / m)}};
+              {"log_loss", has_loss ? Json(loss / m) : Json(nullptr)}};
   const starling_data view = rows.view();
   add_share(result, "auc",
             area_under_curve(odds, view.label, view.trials, view.cluster,
@@ -135,10 +136,12 @@ void print_confusion(const Json& result) {
 
 void print_evaluation(Predictions& predictions, const Dataset& rows, const Model& model,
                       bool json) {
-  const Json result = model.objective == "cox" ? evaluate_times(predictions, rows)
-                      : predictions.predictor().classifies()
-                          ? evaluate_classes(predictions, rows, model)
-                          : evaluate_numbers(predictions, rows, model.objective == "poisson");
+  const Json result =
+      model.objective == "cox" ? evaluate_times(predictions, rows)
+      : predictions.predictor().classifies()
+          ? evaluate_classes(predictions, rows, model)
+          : evaluate_numbers(predictions, rows,
+                             loss_of(*find_objective(model.objective), model.settings.c_str()));
   if (json) {
     std::puts(result.dump(2).c_str());
     return;

@@ -6,7 +6,6 @@
 #include <charconv>
 #include <cmath>
 #include <cstdio>
-#include <nlohmann/json.hpp>
 
 #include "consensus/kernels/team.h"
 #include "node/cli/cli.h"
@@ -170,8 +169,7 @@ int body(const Arguments& arguments) {
   const Team team(usable_cores());
   Predictions predictions(model);
   const Predictor& predictor = predictions.predictor();
-  if (arguments.has("probabilities") &&
-      (!predictor.classifies() || nlohmann::json::parse(model.settings).value("loss", "") == "mse"))
+  if (arguments.has("probabilities") && !predictor.has_probabilities())
     throw ConfigError("--probabilities: this model of " + model.objective + " predicts none");
   const Dataset rows =
       predictor.load(words[2], command == "evaluate", arguments.value("labels").value_or(""),

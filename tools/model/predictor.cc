@@ -72,6 +72,11 @@ Dataset Predictor::load(const std::string& file, bool labels, const std::string&
                         table.options, visit);
 }
 
+bool Predictor::has_probabilities() const {
+  return classifies() && model_.objective != "squared_hinge" &&
+         nlohmann::json::parse(model_.settings).value("loss", "") != "mse";
+}
+
 std::size_t Predictor::width_of(const Model& model) {
   return model.find("items") ? model.inputs : std::max<std::size_t>(model.classes.size(), 1);
 }

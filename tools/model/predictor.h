@@ -38,6 +38,7 @@ class Predictor {
   const std::vector<double>& predict(const Dataset& rows, std::uint64_t row);
   static std::size_t width_of(const Model& model);  // of that result
   bool classifies() const { return !model_.classes.empty(); }
+  bool has_probabilities() const;
   bool completes_rows() const { return items_ != nullptr; }  // a factorization
 
  private:
@@ -51,7 +52,7 @@ class Predictor {
   std::vector<double> x_, input_;       // of the network
   const ModelTensor* items_ = nullptr;  // of a factorization
   double l2_ = 0;
-  const bool counts_ = model_.objective == "poisson";
+  const bool counts_ = find_objective(model_.objective)->counts;
   RowFactors factors_;
   std::vector<double> outputs_;
 };

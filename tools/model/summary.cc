@@ -80,8 +80,9 @@ Summary covariance_of(const Model& model, const Summary& errors) {
 }
 
 std::string ratio_of(const std::string& objective) {
-  if (objective == "least_squares") return "";
-  return objective == "poisson" ? "rate_ratio" : objective == "cox" ? "hazard_ratio" : "odds_ratio";
+  if (objective == "logistic" || objective == "softmax") return "odds_ratio";
+  if (objective == "gamma" || objective == "tweedie") return "mean_ratio";
+  return objective == "poisson" ? "rate_ratio" : objective == "cox" ? "hazard_ratio" : "";
 }
 
 Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
@@ -152,11 +153,15 @@ void add_intervals(Summary& summary, bool uses_t) {
 // One sentence that tells the model from its neighbors, such as an unstratified Cox model.
 std::string method_of(const Summary& summary, const TableForm& form, const Summary& settings) {
   const std::string model = summary["model"];
-  std::string text = model == "least_squares" ? "Linear regression by least squares"
-                     : model == "logistic"    ? "Logistic regression"
-                     : model == "poisson"     ? "Poisson regression"
-                     : model == "softmax"     ? "Multinomial logistic regression"
-                                              : "Cox regression with Efron's rule for ties";
+  std::string text = model == "least_squares"   ? "Linear regression by least squares"
+                     : model == "logistic"      ? "Logistic regression"
+                     : model == "poisson"       ? "Poisson regression"
+                     : model == "softmax"       ? "Multinomial logistic regression"
+                     : model == "gamma"         ? "Gamma regression"
+                     : model == "tweedie"       ? "Tweedie regression"
+                     : model == "huber"         ? "Linear regression with Huber's loss"
+                     : model == "squared_hinge" ? "Linear support vector machine"
+                                                : "Cox regression with Efron's rule for ties";
   const Summary sites = summary.value("by_site", Summary::array());
   const bool own_rows = !sites.empty() && sites[0].contains("dropped_rows");
   const std::string strata = settings.value("strata", "");
@@ -211,9 +216,11 @@ Summary summary_of(const Model& model, std::optional<std::uint64_t> first) try {
   const std::string label = label_of(data), ratio = ratio_of(model.objective);
   const bool uses_t = squares || fit["errors"] == "quasi";
   const WaldTest test(fit.value("errors_df", uses_t ? fit.value("residual_df", 0.0) : 0), ratio);
-  Summary summary{{"model", model.objective},
-                  {"label", label.empty() ? Summary() : Summary(label)},
-                  {"event", model.objective == "logistic" ? Summary(model.classes[1]) : Summary()}};
+  Summary summary{
+      {"model", model.objective},
+      {"label", label.empty() ? Summary() : Summary(label)},
+      {"event",
+       find_objective(model.objective)->has_two_classes() ? Summary(model.classes[1]) : Summary()}};
   const Summary settings = Summary::parse(model.settings);
   if (model.objective == "cox" && !settings.value("event", "").empty())
     summary["event"] = settings["event"];
@@ -227,14 +234,15 @@ Summary summary_of(const Model& model, std::optional<std::uint64_t> first) try {
                                                  events == std::round(events.get<double>()) &&
                                                  std::abs(events.get<double>()) < 1e18)
     summary["events"] = events.get<std::int64_t>();
-  for (const char* key : {"errors_reason", "errors_df", "clusters", "dispersion", "r2", "rmse",
-                          "concordance", "concordance_error", "by_site", "hidden"})
+  for (const char* key :
+       {"errors_reason", "errors_df", "clusters", "dispersion", "r2", "rmse", "concordance",
+        "concordance_error", "by_site", "hidden", "penalty", "test"})
     if (fit.contains(key)) summary[key] = fit[key];
   add_intervals(summary, uses_t);
   summary["method"] = method_of(summary, data.form, settings);
   summary["ending"] = model.ending.empty() ? Summary() : Summary(model.ending);
   add_warnings(summary, model, fit);
-  summary["ratio"] = squares ? Summary() : Summary(ratio);
+  summary["ratio"] = ratio.empty() ? Summary() : Summary(ratio);
   summary["terms"] =
       terms_of(model, data, fit["standard_errors"], test, first.value_or(UINT64_MAX));
   const std::uint64_t outputs =

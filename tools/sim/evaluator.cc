@@ -7,6 +7,7 @@
 
 #include "node/data/experiment/adoption.h"
 #include "node/data/experiment/share_sums.h"
+#include "node/data/experiment/test_data.h"
 #include "node/files/safetensors.h"
 
 namespace starling::tools {
@@ -51,7 +52,11 @@ class RowEvaluator final : public Evaluator {
     return sums;
   }
   PredictionSums on_test_rows(const Values& mean) override {
-    return predict_test_rows(cluster_.config, cluster_.experiment, cluster_.objective(0), mean);
+    PredictionSums sums;
+    for (NodeId i = 0; i < (has_test_file_per_node(cluster_.config) ? cluster_.nodes() : 1); ++i)
+      sums.add(
+          predict_test_rows(cluster_.config, cluster_.experiment, i, cluster_.objective(i), mean));
+    return sums;
   }
   starling_data columns() override { return cluster_.objective(0).data(); }
 
@@ -110,7 +115,11 @@ class SumEvaluator final : public Evaluator {
     for (const Share& share : shares_) sums.add(share.sums.train);
     return sums;
   }
-  PredictionSums on_test_rows(const Values&) override { return shares_[0].sums.test; }
+  PredictionSums on_test_rows(const Values&) override {
+    PredictionSums sums;
+    for (const Share& share : shares_) sums.add(share.sums.test);
+    return sums;
+  }
   starling_data columns() override {
     starling_data data{};
     data.columns = static_cast<std::uint64_t>(shares_[0].sums.columns);

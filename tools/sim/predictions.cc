@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "node/data/experiment/prediction_sums.h"
+#include "node/data/experiment/test_data.h"
 #include "node/network/cluster/wire.h"
 
 namespace starling::tools {
@@ -13,8 +14,9 @@ CostShares sent_bytes(const NodeCosts& costs) {
           costs.frame_bytes.monitor + costs.frames.monitor * kHeaderBytes};
 }
 
-ModelQuality::ModelQuality(Cluster& cluster)
-    : cluster_(cluster), test_(test_set(cluster.config, cluster.experiment, cluster.objective(0))) {
+ModelQuality::ModelQuality(Cluster& cluster) : cluster_(cluster) {
+  if (cluster.objective(0).has_accuracy())
+    test_ = read_test_data(cluster.config, cluster.experiment, 0);
   for (NodeId i = 0; i < cluster.nodes(); ++i)
     if (!cluster.config.shared.attack.by(i)) honest_.push_back(i);
 }

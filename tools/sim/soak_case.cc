@@ -51,6 +51,7 @@ class CaseDraw {
       draw_steps();
       draw_mixing();
     }
+    if (!case_.programs) add_held_out_rows(data);
     draw_membership();
     draw_links();
     return case_;
@@ -61,6 +62,7 @@ class CaseDraw {
   static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7, kSeedsPerCalmRun = 50;
   static constexpr std::uint64_t kSeedsPerRewiring = 13, kSlowSteps = 6;
   static constexpr std::uint64_t kSeedsPerWideFit = 29, kSeedsPerStride = 17;
+  static constexpr std::uint64_t kSeedsPerChoice = 3, kSeedsPerTest = 5;
   // These take minutes of virtual time, and take turns.
   static constexpr const char* kLongPresets[] = {"slow",  "latecomers", "backups",
                                                  "flaps", "hangs",      "fetches"};
@@ -179,6 +181,12 @@ class CaseDraw {
     maybe(0.1, "shared.objective.l1", {"0.01"});
     maybe(0.1, "shared.objective.lower", {"-0.05"});
     maybe(0.1, "shared.objective.upper", {"0.05"});
+  }
+
+  void add_held_out_rows(const SoakData& data) {
+    if (case_.seed % kSeedsPerChoice == 0 && !is_slow())
+      add({"shared.objective.l2=0.5,2", "shared.objective.folds=2"});
+    if (case_.seed % kSeedsPerTest == 0 && !is_slow()) add({"local.test_data=" + data.sites()});
   }
 
   void draw_steps() {

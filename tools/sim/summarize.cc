@@ -408,7 +408,8 @@ void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& 
     if (!nodes[i].summary) continue;
     for (const char* key : {"algorithm", "algorithm_reason", "warning", "reason"})
       if (!nodes[i].summary->value(key, "").empty()) summary[key] = nodes[i].summary->at(key);
-    if (nodes[i].summary->contains("check")) summary["check"] = nodes[i].summary->at("check");
+    for (const char* key : {"check", "penalty", "test"})
+      if (nodes[i].summary->contains(key)) summary[key] = nodes[i].summary->at(key);
     summary["confirmed"] =
         summary.at("status") == "converged" && nodes[i].summary->value("confirmed", false);
   }
@@ -506,7 +507,22 @@ void take_models_of_sums(const fs::path& folder, std::span<NodeResult> nodes) {
       nodes[i].model = std::make_shared<Values>(std::move(x));
 }
 
+// The objective of the summary has the penalty that the run has chosen.
+void take_chosen_penalty(Cluster& cluster, std::span<const NodeResult> nodes) {
+  for (const std::uint32_t i : last_members(nodes)) {
+    if (!nodes[i].summary || !nodes[i].summary->contains("penalty")) continue;
+    const Json& chosen = nodes[i].summary->at("penalty");
+    const double l1 = chosen.value("l1", 0.0), l2 = chosen.value("l2", 0.0);
+    cluster.config = with_penalty(std::move(cluster.config), l1, l2);
+    cluster.parameters.nonsmooth.l1 = l1;
+    cluster.parameters.fit.l2 = l2;
+    for (const auto& local : cluster.objectives) local->objective->set_l2(l2);
+    return;
+  }
+}
+
 Json summary_from(Cluster& cluster, Evaluator& rows, std::span<const NodeResult> nodes) {
+  take_chosen_penalty(cluster, nodes);
   const Members members = last_members(nodes);
   const AlgorithmChoice& algorithm = cluster.parameters.algorithm;
   Json summary{

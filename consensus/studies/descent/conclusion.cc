@@ -51,7 +51,7 @@ Task<bool> add_sandwich(Context<Real>& self, NewtonFit<Real>& newton, Findings& 
 template <class Real>
 Task<bool> conclude(Context<Real>& self, NewtonFit<Real>& newton) {
   auto& problem = newton.f.problem();
-  if (!newton.fit.findings) co_return false;
+  if (!newton.fit.findings || !problem.loss.is_likelihood()) co_return false;
   Findings found = *newton.fit.findings;
   bool inverts = !problem.penalized() && (found.escape.size() == 0 || found.value > kSeparatedLoss);
   if (inverts) inverts = co_await renew_hessian(newton);

@@ -58,7 +58,7 @@ double x_log_x(double x) { return x > 0 ? x * std::log(x) : 0; }
 void add_null_model(const Problem& problem, const DataRows& rows, double intercept, Totals& t) {
   for (std::uint64_t row = 0; row < rows.count(); ++row) {
     double z = intercept, second = 0;
-    t[kNullLoss] += weighted_derivatives(problem.loss(), rows.label(row), rows.offset(row),
+    t[kNullLoss] += weighted_derivatives(problem.loss, rows.label(row), rows.offset(row),
                                          weight_in_file(rows, row), &z, &second);
     t[kNullSlope] += z;
     t[kNullCurvature] += second;
@@ -77,7 +77,7 @@ void add_constants(RowLoss loss, double y, double weight, double trials, Totals&
 
 void add_rows(const Problem& problem, const DataRows& rows, const Column& x, Totals& t) {
   constexpr double kLeastVariance = 1e-6;  // of a label; below it, the row is separated
-  const RowLoss loss = problem.loss();
+  const RowLoss loss = problem.loss;
   const auto outputs = static_cast<std::size_t>(problem.outputs);
   std::vector<double> scores = rows.scores(x.data(), outputs);
   for (std::uint64_t row = 0; row < rows.count(); ++row) {
@@ -211,7 +211,7 @@ Task<FitTotals> sum_totals(Context<Real>& self, const Problem& problem, Column x
   const Totals own = own_totals(problem, rows, x);
   const Totals t = co_await sum_wide(self, own);
   double null = null_loss(problem, t);
-  if (problem.loss() == RowLoss::logistic && problem.intercept && data.offset)
+  if (problem.loss == RowLoss::logistic && problem.intercept && data.offset)
     null = co_await logistic_null_loss(self, problem, rows, t);
   const RankedPairs pairs{t[kConcordant], t[kPairs], t[kPairsAA], t[kPairsAB], t[kPairsBB]};
   FitTotals totals{.deviance = 2 * (t[kLoss] - t[kPerfectLoss]),

@@ -118,7 +118,7 @@ class Calibration {
     if (sets_)
       cox_derivatives(rows_, *sets_, least_cox_loss(rows_, *sets_), 0, wanted);
     else
-      linear_derivatives(rows_, problem_.loss(), 0, wanted);
+      linear_derivatives(rows_, problem_.loss, 0, wanted);
   }
   // Calls visit(row, first, second) with the derivatives of each row's loss by its score.
   template <class Visit>
@@ -126,7 +126,7 @@ class Calibration {
     const RowValues scores = rows_.scores(x.data());
     for (std::uint64_t row = 0; row < rows_.count(); ++row) {
       double z = scores[row], second = 0;
-      weighted_derivatives(problem_.loss(), rows_.label(row), rows_.offset(row), rows_.weight(row),
+      weighted_derivatives(problem_.loss, rows_.label(row), rows_.offset(row), rows_.weight(row),
                            &z, &second);
       visit(row, z, second);
     }

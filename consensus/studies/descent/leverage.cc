@@ -40,7 +40,7 @@ class WhiteRows {
       vectors_[0] *= std::sqrt(share_ * std::max(expected_[row], 0.0));
     } else if (problem_.outputs == 1) {
       double z = scores_[row], second = 0;
-      weighted_derivatives(problem_.loss(), rows_.label(row), rows_.offset(row), rows_.weight(row),
+      weighted_derivatives(problem_.loss, rows_.label(row), rows_.offset(row), rows_.weight(row),
                            &z, &second);
       vectors_[0] *= std::sqrt(share_ * second);
     } else {
@@ -86,7 +86,7 @@ class WhiteRows {
   void center_classes(std::uint64_t row) {
     const std::size_t classes = vectors_.size();
     std::vector<double> chances(&scores_[row * classes], &scores_[row * classes] + classes);
-    loss_derivatives(problem_.loss(), rows_.label(row), classes, chances.data(), nullptr, 1);
+    loss_derivatives(problem_.loss, rows_.label(row), classes, chances.data(), nullptr, 1);
     chances[static_cast<std::size_t>(rows_.label(row))] += 1;
     Column mean = Column::Zero(rank_);
     for (std::size_t c = 0; c < classes; ++c) add_multiple(chances[c], vectors_[c], mean);

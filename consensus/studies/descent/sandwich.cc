@@ -24,7 +24,7 @@ Column meat_of_rows(const Problem& problem, const DataRows& rows, const double* 
   const auto d = static_cast<std::size_t>(problem.dimension);
   std::vector<double> square(d * d), gradient(d);
   double value = 0;
-  linear_derivatives(rows, problem.loss(), 0, {x, basis, &value, gradient.data(), square.data()},
+  linear_derivatives(rows, problem.loss, 0, {x, basis, &value, gradient.data(), square.data()},
                      SecondOrder::squared_slopes);
   return static_cast<double>(rows.count()) * packed_triangle(square, problem.dimension, d);
 }
@@ -42,7 +42,7 @@ void add_clusters(const Problem& problem, const DataRows& rows, const double* x,
     const std::uint64_t row = order[k];
     double* const slopes = &scores[row * outputs];
     *slopes += rows.offset(row);
-    loss_derivatives(problem.loss(), rows.label(row), outputs, slopes, nullptr, 1);
+    loss_derivatives(problem.loss, rows.label(row), outputs, slopes, nullptr, 1);
     const double* const a = dense.at(row);
     for (std::size_t j = 0; j < rows.columns(); ++j)
       add_scaled(&u[j * outputs], rows.weight(row) * a[j], slopes, outputs);

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "node/cli/invariant.h"
+#include "node/data/row_weights.h"
 
 namespace starling::experiment {
 
@@ -30,7 +31,7 @@ class SummedColumns {
   SummedColumns(const Dataset& rows, std::vector<std::int16_t> all) : exponents_(std::move(all)) {
     if (rows.dense() || !rows.form.variables.empty()) return;
     for (std::uint32_t j = 0; j < exponents_.size(); ++j)
-      if (j == 0 || exponents_[j] != kNoValue) {
+      if (j == 0 || j >= rows.columns || exponents_[j] != kNoValue) {
         exponents_[columns_.size()] = exponents_[j];
         columns_.push_back(j);
       }
@@ -41,13 +42,13 @@ class SummedColumns {
 
   // An entry of a column without a value is 0, and goes to the first column.
   Dataset of(Dataset rows) const {
-    if (columns_.empty() || columns_.size() == rows.columns) return rows;
-    std::vector<std::uint32_t> places(rows.columns);
+    if (columns_.empty() || columns_.size() == summed_columns(rows)) return rows;
+    std::vector<std::uint32_t> places(summed_columns(rows));
     for (std::uint32_t place = 0; const std::uint32_t j : columns_) places[j] = place++;
     const Array<std::uint32_t> old = std::exchange(rows.column, Array<std::uint32_t>(rows.store()));
     std::ranges::transform(old, rows.column.extend(old.size()),
                            [&](std::uint32_t j) { return places[j]; });
-    rows.columns = columns_.size();
+    rows.columns = columns_.size() - weight_columns(rows, rows.classes);
     return rows;
   }
 
@@ -123,11 +124,11 @@ ColumnRound::ColumnRound(std::uint64_t id, Rows rows) : id_(id), rows_(std::move
 }
 
 std::uint64_t ColumnRound::most_words() const {
-  return ColumnTotals::most_words(rows_.own.columns, rows_.own.form.variables.size());
+  return ColumnTotals::most_words(summed_columns(rows_.own), rows_.own.form.variables.size());
 }
 
 std::vector<std::int16_t> ColumnRound::unpacked() const {
-  std::vector<std::int16_t> exponents(rows_.own.columns);
+  std::vector<std::int16_t> exponents(summed_columns(rows_.own));
   std::memcpy(exponents.data(), exponents_.words->data(), std::span(exponents).size_bytes());
   return exponents;
 }
@@ -182,7 +183,7 @@ Words ColumnRound::conclusion(Words combined, std::span<const NodeId> members) c
   const bool with_missing = rows_.own.fills_missing;
   const auto sums = std::span(combined).first((kSumWords + with_missing) * exponents.size());
   const Statistics statistics =
-      summed.widened(statistics_of(sums, exponents, rows_.all), rows_.own.columns);
+      summed.widened(statistics_of(sums, exponents, rows_.all), summed_columns(rows_.own));
   const Words census(combined.begin() + std::ssize(sums), combined.end());
   combined = Words();
   return ColumnTotals::words_for(statistics, with_missing, census);
@@ -190,7 +191,7 @@ Words ColumnRound::conclusion(Words combined, std::span<const NodeId> members) c
 
 // A smaller exponent than its own would make the sums of this node overflow.
 bool ColumnRound::take_exponents(Words words) {
-  if (words.size() != words_for_exponents(rows_.own.columns)) return false;
+  if (words.size() != words_for_exponents(summed_columns(rows_.own))) return false;
   Words larger = contribution();
   combine(words, larger.data());
   if (larger != words) return false;

@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "node/data/experiment/node_rows.h"
+#include "node/data/row_weights.h"
 
 namespace starling::experiment {
 
@@ -53,7 +54,7 @@ bool CommonRows::take(const NamedWords& words) {
   ColumnTotals totals(words);
   if (!round()) return true;
   if (totals.name != ColumnRound::name_of_totals(kRoundOfFile) ||
-      !totals.has_columns(experiment_.data.columns))
+      !totals.has_columns(summed_columns(experiment_.data)))
     return false;
   totals_ = std::move(totals);
   round_.reset();
@@ -90,10 +91,10 @@ LocalObjective& CommonRows::local() {
   const auto known = std::ssize(data.notes);  // the log has them
   scale_columns(config_, experiment_, statistics);
   if (warn_) std::for_each(data.notes.begin() + known, data.notes.end(), warn_);
-  require_test_data(config_, experiment_);
   experiment_.rows_at = [this](std::span<const std::uint64_t> wanted) { return rows_at(wanted); };
   if (!moves_rows(config_.shared)) experiment_.outline->forget_rows();
   local_ = make_objective(config_, experiment_, self_);
+  if (warn_) std::ranges::for_each(local_->objective->test_rows().notes, warn_);
   return *local_;
 }
 

@@ -22,7 +22,9 @@
 #include "node/data/experiment/memory_limit.h"
 #include "node/data/experiment/node_rows.h"
 #include "node/data/experiment/objective_library.h"
+#include "node/data/experiment/test_data.h"
 #include "node/data/experiment/trained_model.h"
+#include "node/data/folds.h"
 #include "node/data/loaders/loaders.h"
 #include "node/data/loaders/python_child.h"
 #include "node/data/schema.h"
@@ -292,8 +294,7 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   require_labels(config, experiment);
   if (const std::string hint = scale_hint(experiment, settings.objective); !hint.empty())
     experiment.data.notes.push_back(named_warning("unscaled_columns", hint));
-  // One host alone knows neither the classes of all, nor the scaling.
-  if ((!own || !self) && !experiment.outline) require_test_data(config, experiment);
+  require_test_file(config, experiment, self.value_or(0));
   experiment.start = start_model(settings.objective.start);
   if (experiment.start && experiment.start->objective.empty())
     experiment.data.notes.push_back(named_warning(
@@ -347,6 +348,7 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
     local->shard = std::move(rows);
     if (config.shared.attack.kind == "label_flip" && config.shared.attack.by(node))
       flip_labels(local->shard);
+    if (local->shard.fold.empty()) deal_folds_of(config, node, local->shard);
     local->view = local->shard.view();
   }
   request.data = &local->view;
@@ -375,7 +377,8 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
                                      has_cells});
   if (experiment.objective->loss_curvature > 0 && config.local.device == "cpu" &&
       config.local.data_store.empty())
-    local->objective->allow_copies(request);
+    local->objective->allow_copies();
+  local->objective->set_test_rows(test_rows_of(config, experiment, node, *local));
   if (const Settings& s = config.shared; s.privacy.on())
     local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
   require_hessian(config.shared, *local->objective);
@@ -435,8 +438,8 @@ bool misses_data_of(const Config& config, std::uint32_t node) {
 
 void scale_columns(const Config& config, Experiment& experiment, Statistics statistics) {
   const ObjectiveSettings& settings = config.shared.objective;
-  if (settings.kind == "logistic") {
-    require_two_classes(experiment.data);
+  if (experiment.objective->has_two_classes()) {
+    require_two_classes(experiment.data, settings.kind);
     if (settings.event.empty()) note_event(experiment.data);
   }
   if (const auto& all = experiment.study.all; experiment.objective->survival && all &&
@@ -465,24 +468,15 @@ void scale_like(const Config& config, const Experiment& experiment, Statistics s
                 Dataset& rows) {
   const ObjectiveSettings& settings = config.shared.objective;
   const bool intercept = has_intercept(settings);
+  const bool knows_l2 = intercept && !settings.chooses_penalty();
   data::scale_columns(rows, std::move(statistics), settings.scale, intercept,
-                      intercept ? settings.l2 / experiment.objective->loss_curvature : 0);
+                      knows_l2 ? settings.l2 / experiment.objective->loss_curvature : 0);
 }
 
-void require_test_data(const Config& config, const Experiment& experiment) {
-  const LocalSettings& local = config.local;
-  if (local.test_data.empty()) return;
-  const std::string key = "local.test_data = \"" + local.test_data + "\": ";
-  if (!classifies(experiment))
-    throw ConfigError(key + "objective " + config.shared.objective.kind + " predicts no classes");
-  try {
-    const Dataset test =
-        load_test_set(local.test_data, local.test_labels, experiment.data,
-                      config.shared.objective.scale, table_options(config.shared.objective));
-    if (test.label.empty()) throw ConfigError("has no labels");
-  } catch (const ConfigError& error) {
-    throw ConfigError(key + error.what());
-  }
+void deal_folds_of(const Config& config, std::uint32_t node, Dataset& rows) {
+  const ObjectiveSettings& settings = config.shared.objective;
+  if (settings.chooses_penalty() && settings.folds > 1)
+    deal_folds(rows, settings.folds, config.shared.seed << 32 | node);
 }
 
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node) {

@@ -75,8 +75,8 @@ void scale_columns(const Config& config, const Experiment& experiment, Statistic
 void scale_like(const Config& config, const Experiment& experiment, Statistics statistics,
                 Dataset& rows);
 
-// Reads the test data before the run, so that a mistake is not reported after it.
-void require_test_data(const Config& config, const Experiment& experiment);
+// If the run chooses its penalty by folds.
+void deal_folds_of(const Config& config, std::uint32_t node, Dataset& rows);
 
 // Errors  ConfigError: the labels of this host look like identifiers, and must not leave it.
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node);

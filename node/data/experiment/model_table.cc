@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "consensus/objectives/objective.h"
 #include "node/cli/error.h"
 #include "node/data/event.h"
 #include "node/data/loaders/records.h"
@@ -106,7 +107,7 @@ TrainedTable trained_table(const Model& model) {
     data.fill = fill->values;
     table.options.missing = "mean";
   }
-  table.options.counts = model.objective == "poisson";
+  table.options.counts = find_objective(model.objective)->counts;
   try {
     read_row_fields(model, table.options);
     if (model.table.empty() && !model.needs_table) return table;

@@ -77,11 +77,11 @@ void for_each_value(const TensorInX& place, Visit visit) {
 std::vector<TensorInX> tensors_in_x(const std::string& objective, const std::string& settings,
                                     std::uint64_t columns, std::uint64_t classes,
                                     std::uint64_t dimension) {
-  if (objective == "least_squares" || objective == "logistic" || objective == "poisson" ||
-      objective == "cox")
-    return linear_places(columns, 1, false, dimension > columns);
   if (objective == "softmax")
     return linear_places(columns, classes, true, dimension > columns * classes);
+  if (const ObjectiveEntry* const entry = find_objective(objective);
+      entry && entry->loss_curvature > 0)
+    return linear_places(columns, 1, false, dimension > columns);
   if (objective == "matrix_factorization") {
     const std::uint64_t rank = dimension / columns;
     return {{"items", {columns, rank}, 0, {rank, 1}}};

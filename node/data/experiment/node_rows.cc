@@ -11,6 +11,7 @@
 #include "node/config/open_job.h"
 #include "node/data/doubts.h"
 #include "node/data/experiment/objective_library.h"
+#include "node/data/folds.h"
 #include "node/data/schema.h"
 #include "node/studies/data/disclosure.h"
 
@@ -31,7 +32,7 @@ TableOptions options_for_rows(const Config& config) {
   TableOptions options = table_options(objective);
   // Stored runs of gossip algorithms have parameters for such classes.
   options.keeps_dropped_classes =
-      !is_exact_fit(config.shared) && objective.kind != "logistic" && limits_of(config).cell == 0;
+      !is_exact_fit(config.shared) && !options.two_classes && limits_of(config).cell == 0;
   options.sparse_levels =
       is_exact_fit(config.shared) && has_intercept(objective) && config.local.device == "cpu";
   options.keeps_narrow = has_intercept(objective) && !find_objective(objective.kind)->survival &&
@@ -81,6 +82,20 @@ Names categories_elsewhere(const Config& config, const Experiment& experiment, c
   for (const auto& [here, there] : std::views::zip(own.form.variables, all.form.variables))
     if (is_empty(here) && there.has_levels()) names.push_back(here.name);
   return names;
+}
+
+// The sums of two folds differ by the rows that they hold out.
+void require_rows_of_folds(const Config& config, const Dataset& rows, const std::string& file,
+                           std::uint64_t least_cell) {
+  const std::uint64_t least_rows = limits_of(config).rows;
+  for (std::uint32_t k = 0; k < config.shared.objective.folds && !rows.fold.empty(); ++k) {
+    const auto size = static_cast<std::uint64_t>(std::ranges::count(rows.fold, k));
+    if (size > 0 && (size < least_rows || least_cell > 1))
+      require_rows(rows_of_fold(rows, k),
+                   file + ", fold " + std::to_string(k + 1) + " of shared.objective.folds = " +
+                       std::to_string(config.shared.objective.folds),
+                   least_rows, least_cell);
+  }
 }
 
 // Such a host ends once the headings are compared, with a message that shows no identifier.
@@ -164,13 +179,18 @@ Dataset read_own_rows(const Config& config, const Experiment& experiment, std::u
   }
   require_usable(config, experiment, rows, files.name);
   refuse_identifiers(rows, files.name, !is_private || local.min_level_rows > 0, options.ignore);
-  rows.form.open_index =
-      !is_private && !rows.dense() && !rows.form.is_matrix && !rows.form.from_zero;
+  // With a fixed width, as of hashed rows, an index that reaches it shows a file that counts from
+  // 1.
+  rows.form.open_index = (!is_private || options.features > 0) && !rows.dense() &&
+                         !rows.form.is_matrix && !rows.form.from_zero;
   if (is_private) {
     // Most columns of a sparse file have few rows, so only a table has the default for cells.
     const CellLimits limits = limits_of(config);
     const bool has_cells = !rows.form.variables.empty() && !withholds_classes(config, rows, node);
-    require_rows(rows, files.name, limits.rows, has_cells ? limits.cell : local.min_level_rows);
+    const std::uint64_t least_cell = has_cells ? limits.cell : local.min_level_rows;
+    require_rows(rows, files.name, limits.rows, least_cell);
+    if (rows.fold.empty()) deal_folds_of(config, node, rows);
+    require_rows_of_folds(config, rows, files.name, least_cell);
     rows.guards_cells = local.min_level_rows != 1;
     if (!config.shared.privacy.on() && !config.shared.synchrony.contacts())
       note_small_cells(rows, files.name, limits.rows == 0, limits.cell == 0);

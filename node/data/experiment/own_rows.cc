@@ -7,6 +7,7 @@
 #include "node/cli/error.h"
 #include "node/data/experiment/node_rows.h"
 #include "node/data/loaders/loaders.h"
+#include "node/data/row_weights.h"
 #include "node/files/checkpoints.h"
 
 namespace starling::experiment {
@@ -296,10 +297,14 @@ const std::optional<Agreement>& OwnRows::announced(const std::string& agreement)
   return announced_.second;
 }
 
+std::uint64_t OwnRows::summed_columns(const Profile& schema) const {
+  return encoded_columns(schema) + weight_columns(raw_, schema.classes.size());
+}
+
 bool OwnRows::are_totals_of(const Agreement& agreed, const ColumnTotals& totals) const {
   const bool has_sums = needs_statistics(config_.shared.objective);
   return totals && totals.name == ColumnRound::name_of_totals(agreed.round) &&
-         totals.has_columns(has_sums ? encoded_columns(agreed.schema) : 0) &&
+         totals.has_columns(has_sums ? summed_columns(agreed.schema) : 0) &&
          (!has_sums || totals.digest() == agreed.digest);
 }
 
@@ -310,7 +315,7 @@ std::optional<PooledRows::Lacked> OwnRows::lacks(const std::string& agreement) {
   const std::uint64_t name = ColumnRound::name_of_totals(agreed->round);
   if (of_run_.name == name) return {};
   const std::uint64_t variables = agreed->schema.sparse ? 0 : agreed->schema.width;
-  return Lacked{name, ColumnTotals::most_words(encoded_columns(agreed->schema), variables)};
+  return Lacked{name, ColumnTotals::most_words(summed_columns(agreed->schema), variables)};
 }
 
 // Returns false if there is no usable agreement, or if this node lacks its totals.
@@ -330,7 +335,7 @@ bool OwnRows::take(const NamedWords& words) {
   ColumnTotals totals(words);
   ++num_totals_;
   if (round_ && totals.name == ColumnRound::name_of_totals(round_->id())) {
-    if (!totals.has_columns(encoded_columns(proposed_.schema))) return false;
+    if (!totals.has_columns(summed_columns(proposed_.schema))) return false;
     use(proposed_, std::move(totals));
     return true;
   }
@@ -432,6 +437,7 @@ void OwnRows::begin() {
   begun_ = true;
   if (warn_) std::ranges::for_each(differences_, warn_);
   if (warn_) std::ranges::for_each(experiment_.data.notes, warn_);
+  if (warn_) std::ranges::for_each(objective().test_rows().notes, warn_);
   raw_.forget_rows();
   encoded_.reset();
   experiment_.data.forget_rows();

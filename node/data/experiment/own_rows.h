@@ -87,6 +87,7 @@ class OwnRows final : public StatedRows {
   bool has_no_doubt(std::span<const NodeId> members, bool is_stated);
   bool adopt(const std::string& agreement);
   void use(Agreement agreed, ColumnTotals totals);
+  std::uint64_t summed_columns(const Profile& schema) const;
   bool are_totals_of(const Agreement& agreed, const ColumnTotals& totals) const;
   Dataset conformed(const Profile& schema);
   std::vector<NodeId> adopted(std::span<const NodeId> members) const;

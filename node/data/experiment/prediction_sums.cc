@@ -1,6 +1,7 @@
 #include "node/data/experiment/prediction_sums.h"
 
 #include "consensus/objectives/rows.h"
+#include "node/data/experiment/test_data.h"
 
 namespace starling::experiment {
 
@@ -46,17 +47,13 @@ PredictionSums predict_own_rows(const ObjectiveEntry& entry, Objective& objectiv
   return sums;
 }
 
-std::optional<Dataset> test_set(const Config& config, const Experiment& experiment,
-                                const Objective& objective) {
-  const LocalSettings& local = config.local;
-  if (local.test_data.empty() || !objective.has_accuracy()) return std::nullopt;
-  return load_test_set(local.test_data, local.test_labels, experiment.data,
-                       config.shared.objective.scale, table_options(config.shared.objective));
-}
-
 PredictionSums predict_test_rows(const Config& config, const Experiment& experiment,
-                                 Objective& objective, std::span<const double> x) {
-  const auto test = test_set(config, experiment, objective);
+                                 std::uint32_t node, Objective& objective,
+                                 std::span<const double> x) {
+  if (!objective.has_accuracy()) return {};
+  if (objective.test_rows().data.rows > 0)
+    return classify(objective, x, objective.test_rows().data);
+  const auto test = read_test_data(config, experiment, node);
   return test ? classify(objective, x, test->view()) : PredictionSums();
 }
 

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <span>
 
 #include "node/data/experiment/experiment.h"
@@ -26,11 +25,9 @@ bool is_regression(const ObjectiveEntry& entry);
 PredictionSums predict_own_rows(const ObjectiveEntry& entry, Objective& objective,
                                 std::span<const double> x);
 
-// The rows of local.test_data; nothing if there are none or the objective has no classes.
-std::optional<Dataset> test_set(const Config& config, const Experiment& experiment,
-                                const Objective& objective);
-// Over these rows; all 0 without them.
+// Over the rows of local.test_data of this node; all 0 without them, or without classes.
 PredictionSums predict_test_rows(const Config& config, const Experiment& experiment,
-                                 Objective& objective, std::span<const double> x);
+                                 std::uint32_t node, Objective& objective,
+                                 std::span<const double> x);
 
 }  // namespace starling::experiment

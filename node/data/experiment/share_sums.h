@@ -25,7 +25,7 @@ struct ShareSums {
   // f_i. Only an unfinished run or different models need the start; else it is not a number.
   double at_mean = 0, at_start = 0;
   std::vector<double> at_models;
-  PredictionSums train, test;  // of the mean; only the first member reads the test data
+  PredictionSums train, test;  // of the mean; only the first member counts common test data
 };
 
 // The long vectors of the same file, which a reader takes one by one with read_values().

@@ -44,33 +44,14 @@ void subtract_mean(std::vector<double>& intercepts, const std::vector<bool>& fre
     intercepts[c] = fresh[c] ? 0 : intercepts[c] - sum / count;
 }
 
-// Batch normalization with normalization = "local" keeps no statistics in x. The same network with
-// "gossip" has statistics r in x, and its gradient along r is r - (mean, variance of the node).
-std::vector<double> with_own_statistics(const Settings& settings, const LocalObjective& local,
-                                        std::vector<double> x) {
-  const std::string config = with_statistics_in_x(settings.objective.config);
-  starling_objective_request request{};
-  request.abi = STARLING_OBJECTIVE_ABI;
-  request.nodes = 1;
-  request.precision = STARLING_FLOAT64;
-  request.config = config.c_str();
-  request.data = &local.view;
-  Objective objective(*find_objective(settings.objective.kind)->vtable, request);
-  const std::size_t parameters = x.size();
-  x.resize(objective.dimension(), 0.0);
-  std::vector<double> gradient(x.size());
-  objective.gradient<double>(x.data(), gradient.data());
-  for (std::size_t k = parameters; k < x.size(); ++k) x[k] = -gradient[k];
-  return x;
-}
-
 // The coefficients or layers in x.
 void add_parameters(Model& model, const Config& config, const Experiment& experiment,
                     const LocalObjective& local, const std::vector<double>& x) {
   const Dataset& data = experiment.data;
   const std::string full = with_statistics_in_x(model.settings);
-  const std::vector<double> longer =
-      full == model.settings ? std::vector<double>() : with_own_statistics(config.shared, local, x);
+  const std::vector<double> longer = full == model.settings
+                                         ? std::vector<double>()
+                                         : with_own_statistics(config.shared.objective, local, x);
   const std::vector<double>& all = longer.empty() ? x : longer;
   for (const TensorInX& place :
        tensors_in_x(model.objective, full, model.inputs, data.classes, all.size()))
@@ -87,6 +68,26 @@ void add_parameters(Model& model, const Config& config, const Experiment& experi
 }
 
 }  // namespace
+
+// Batch normalization with normalization = "local" keeps no statistics in x. The same network with
+// "gossip" has statistics r in x, and its gradient along r is r - (mean, variance of the node).
+std::vector<double> with_own_statistics(const ObjectiveSettings& settings,
+                                        const LocalObjective& local, std::vector<double> x) {
+  const std::string config = with_statistics_in_x(settings.config);
+  starling_objective_request request{};
+  request.abi = STARLING_OBJECTIVE_ABI;
+  request.nodes = 1;
+  request.precision = STARLING_FLOAT64;
+  request.config = config.c_str();
+  request.data = &local.view;
+  Objective objective(*find_objective(settings.kind)->vtable, request);
+  const std::size_t parameters = x.size();
+  x.resize(objective.dimension(), 0.0);
+  std::vector<double> gradient(x.size());
+  objective.gradient<double>(x.data(), gradient.data());
+  for (std::size_t k = parameters; k < x.size(); ++k) x[k] = -gradient[k];
+  return x;
+}
 
 Model trained_model(const Config& config, const Experiment& experiment, const LocalObjective& local,
                     const std::vector<double>& x) {
@@ -117,11 +118,14 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
 }
 
 template <class Real>
-void write_trained_model(const std::string& path, const Config& config,
-                         const Experiment& experiment, const LocalObjective& local,
-                         std::span<const Real> x, const Progress& progress,
-                         std::span<const std::uint32_t> members, std::string_view ending,
-                         const std::string& failure, const std::string& records) {
+void write_trained_model(const std::string& path, const Config& given, const Experiment& experiment,
+                         const LocalObjective& local, std::span<const Real> x,
+                         const Progress& progress, std::span<const std::uint32_t> members,
+                         std::string_view ending, const std::string& failure,
+                         const std::string& records) {
+  const Config config =
+      progress.path ? with_penalty(given, progress.path->best().l1, progress.path->best().l2)
+                    : given;
   const bool predicts = experiment.objective->data == DataUse::rows;
   std::vector<double> wide;  // only if it is needed, because x may need most of the memory
   if (predicts) wide.assign(x.begin(), x.end());
@@ -203,7 +207,8 @@ Model load_model(const std::string& path) {
                                    model.inputs, model.classes.size(), values);
   require(!places.empty(), "this version does not know " + printable(model.objective));
   require(!linear(model.objective) || model.find("intercept"), "expected a tensor intercept");
-  require(model.objective != "logistic" || model.classes.size() == 2, "expected 2 classes");
+  require(!find_objective(model.objective)->has_two_classes() || model.classes.size() == 2,
+          "expected 2 classes");
   const auto require_shape = [&](const ModelTensor* tensor, const std::string& name,
                                  const std::vector<std::uint64_t>& shape) {
     require(tensor && tensor->shape == shape,
@@ -277,6 +282,7 @@ class Conversion {
       const std::uint64_t outputs = settings_.kind == "softmax" ? data_.classes : 1;
       tensors.push_back({"intercept", {outputs}, std::vector<double>(outputs, 0.0)});
     }
+    if (is_linear) follow_references(tensors[0], tensors[1]);
     // The first layer of a cnn keeps its weights: beyond the border of an image there is no mean.
     if (is_linear || settings_.kind == "mlp")
       change_scaling(tensors[0], tensors[1],
@@ -297,7 +303,10 @@ class Conversion {
     if (linear(settings_.kind) || !model_.find("training.mean") ||
         !model_.find("training.deviation"))
       return {};
-    return select(model_.tensor(name), 0, columns_).values;
+    std::vector<double> values = select(model_.tensor(name), 0, columns_).values;
+    for (std::size_t j = 0; j < values.size(); ++j)
+      if (columns_[j] < 0) values[j] = 1;  // any will do for a weight of 0
+    return values;
   }
 
   // The tensors of the model for these places, with the columns and classes of the run.
@@ -305,7 +314,7 @@ class Conversion {
     const bool items = settings_.kind == "matrix_factorization";
     const bool image = places[0].shape.size() == 4;
     match_columns();
-    if (image && !std::is_sorted(columns_.begin(), columns_.end()))
+    if (image && (!std::ranges::is_sorted(columns_) || model_.inputs != inputs_of(data_)))
       refuse("its pixels have another order than those of the data");
     std::vector<ModelTensor> tensors;
     for (const TensorInX& place : places) {
@@ -323,17 +332,40 @@ class Conversion {
     return tensors;
   }
 
+  // New columns start at 0. Only sparse rows may gain or lose columns without names.
   void match_columns() {
     const std::uint64_t inputs = inputs_of(data_);
     columns_ = match_names(data_.column_names, inputs, model_.columns, model_.inputs);
-    const auto missing = std::find(columns_.begin(), columns_.end(), -1);
-    if (missing != columns_.end() && !model_.columns.empty() && !data_.column_names.empty())
-      refuse("it has no column " +
-             toml_quoted(printable(
-                 data_.column_names[static_cast<std::size_t>(missing - columns_.begin())])));
-    if (model_.inputs != inputs)
+    const bool has_names = !model_.columns.empty() && !data_.column_names.empty();
+    const bool has_indices = data_.form.variables.empty() && !data_.form.is_matrix;
+    if (has_names && std::ranges::max(columns_) < 0 && data_.form.only_numbers())
+      refuse("it has none of the columns of the data, such as " +
+             toml_quoted(printable(data_.column_names[0])));
+    if (model_.inputs != inputs && !has_names && !has_indices)
       refuse("it has " + std::to_string(model_.inputs) + " columns, but the data have " +
              std::to_string(inputs));
+  }
+
+  // The effects of a category are differences to its reference. If the model had today's reference
+  // as another level, they all move by the effect of that one, and the bias takes it up.
+  void follow_references(ModelTensor& weight, ModelTensor& bias) const {
+    const ModelTensor& old = model_.tensor(weight.name);
+    const std::uint64_t inputs = inputs_of(data_);
+    for (std::uint64_t end = 0; const Variable& variable : data_.form.variables) {
+      const std::uint64_t first = std::exchange(end, end + variable.encoded_columns());
+      if (!variable.has_levels()) continue;
+      const auto place =
+          std::ranges::find(model_.columns, variable.name + "[" + variable.levels[0] + "]");
+      for (std::size_t c = 0; place != model_.columns.end() && c < bias.values.size(); ++c) {
+        const auto j = static_cast<std::size_t>(place - model_.columns.begin());
+        const std::int64_t output = classes_.empty() ? static_cast<std::int64_t>(c) : classes_[c];
+        const double effect =
+            output < 0 ? 0
+                       : sign_ * old.values[static_cast<std::size_t>(output) * model_.inputs + j];
+        bias.values[c] += effect;
+        for (std::uint64_t k = first; k < end; ++k) weight.values[c * inputs + k] -= effect;
+      }
+    }
   }
 
   void match_classes(const std::vector<TensorInX>& places, std::vector<ModelTensor>& tensors) {
@@ -341,15 +373,17 @@ class Conversion {
     const auto& names = data_.class_names;
     const Positions classes =
         match_names(names, names.size(), model_.classes, model_.classes.size());
-    if (settings_.kind == "logistic") {  // one score, for the second class
+    if (find_objective(settings_.kind)->has_two_classes()) {  // one score, for the second class
       if (classes == Positions{0, 1}) return;
       if (classes != Positions{1, 0})
         refuse("it has the classes " + Json(model_.classes).dump() + ", but the data have " +
                Json(names).dump());
       for (ModelTensor& tensor : tensors)
         for (double& value : tensor.values) value = -value;
+      sign_ = -1;
       return;
     }
+    classes_ = classes;
     for (const std::int64_t position : classes) fresh_classes_.push_back(position < 0);
     // The last weights and biases have one entry for each class.
     std::size_t last = places.size() - 1;
@@ -362,6 +396,8 @@ class Conversion {
   const ObjectiveSettings& settings_;
   const Dataset& data_;
   Positions columns_;  // the column of the model for each column of the run
+  Positions classes_;  // the same for a score of each class
+  double sign_ = 1;    // of the one score of two classes
   std::vector<bool> fresh_classes_;
 };
 

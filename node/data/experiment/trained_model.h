@@ -12,6 +12,10 @@
 
 namespace starling::experiment {
 
+// The x of a network whose batch normalization keeps the statistics of one node, with these.
+std::vector<double> with_own_statistics(const ObjectiveSettings& settings,
+                                        const LocalObjective& local, std::vector<double> x);
+
 // The model that x stands for, without rows, steps and figures of the run.
 //
 // local   the rows of the node: batch normalization with the statistics of one node needs them
@@ -46,10 +50,11 @@ bool undo_rounding(const std::string& path, const Config& config, const Dataset&
                    std::vector<double>& x);
 
 // Replaces `x`, the usual start point of a run, by that of a model (shared.objective.start).
-// Columns and classes match by name if both have names, else by number. New classes start at 0.
+// Columns and classes match by name if both have names, else by number. New ones start at 0.
 //
 // Requires  a model of load_model().
-// Errors    ConfigError with the key: the model has another objective, other columns or layers.
+// Errors    ConfigError with the key: the model has another objective, other layers, or no such
+//           column.
 void start_from(const Model& model, const Config& config, const Dataset& data,
                 std::vector<double>& x);
 

@@ -9,6 +9,7 @@
 #include "node/data/classes.h"
 #include "node/data/doubts.h"
 #include "node/data/loaders/parquet.h"
+#include "topology/text.h"
 
 namespace starling::data {
 
@@ -141,27 +142,59 @@ double ColumnReader::as_row_term(std::string_view field, double number) const {
   return std::log(number);
 }
 
+double ColumnReader::trained_level(std::string_view field, const std::string& name) {
+  if (!trained_levels_) trained_levels_.emplace(variable_.levels);
+  if (const auto found = trained_levels_->find(name)) {
+    positions_.add(field, *found);
+    return static_cast<double>(*found);
+  }
+  if (variable_.role == Variable::Role::site)
+    refuse(field, "is an unknown level: expected one of " + double_quoted(variable_.levels));
+  if (new_rows_++ == 0) first_new_level_ = name;
+  return 0;
+}
+
+std::string ColumnReader::note_on_new_levels(std::uint64_t rows) const {
+  constexpr std::uint64_t kEnoughRows = 10;
+  if (new_rows_ == 0) return {};
+  const std::string note =
+      table_.layout.title(variable_.field) + " has a level that the training has not seen in " +
+      counted(new_rows_, "row") + ", such as " + double_quoted(first_new_level_);
+  const Doubt doubt{"new_levels", variable_.name};
+  if (2 * new_rows_ > rows && rows >= kEnoughRows && !doubt.is_accepted(table_.options.accept))
+    table_.records.fail(note + ": write the levels as in the training, which had " +
+                        double_quoted(variable_.levels) + "; if they are new, " +
+                        doubt.advice_for_new_rows(table_.options.accept));
+  const std::string& reference = variable_.levels.at(0);
+  return named_warning("new_levels",
+                       note + "; such a level " +
+                           (reference.empty() ? "adds nothing to the score"
+                                              : "counts as " + double_quoted(reference)));
+}
+
 double ColumnReader::add_level(const Fields& fields) {
+  constexpr std::size_t kMostUndeclared = 1000;
   const std::string_view field = text_of_level(fields);
   auto& levels = variable_.levels;
   const std::string name = class_name(field, table_.records.decimal_comma());
-  auto position = static_cast<std::size_t>(std::ranges::find(levels, name) - levels.begin());
-  if (table_.trained) {
-    const auto found = find_name(levels, name);
-    if (!found) refuse(field, "is an unknown level: expected one of " + double_quoted(levels));
-    position = *found;
-  } else if (position == kMaxLevels) {
-    table_.records.fail(table_.layout.title(variable_.field) +
-                        " looks like an identifier, with more than " +
-                        counted(kMaxLevels, "different value") + ": leave it out with " +
-                        longer_list("ignore", table_.options.ignore, {&variable_.name, 1}));
-  } else if (position == levels.size()) {
+  if (table_.trained) return trained_level(field, name);
+  const auto [first, is_new] = first_spellings_.emplace(name, positions_.entries().size());
+  if (is_new && levels.size() == (variable_.declared ? kMaxLevels : kMostUndeclared))
+    table_.records.fail(
+        table_.layout.title(variable_.field) +
+        (variable_.declared ? " has" : " looks like an identifier, with") + " more than " +
+        counted(levels.size(), "different value") + ": leave it out with " +
+        longer_list("ignore", table_.options.ignore, {&variable_.name, 1}) +
+        (variable_.declared ? "" : ", or list it in `categorical` if these are levels"));
+  std::size_t position = levels.size();
+  if (is_new) {
     levels.push_back(name);
   } else {
-    for (const auto& [other, place] : positions_.entries())
-      if (place == position && !(is_plain_whole(other) && is_plain_whole(field)))
-        refuse(field, "has the same value as " + in_quotes(to_utf8(other)) +
-                          ": write them alike, or put a letter in front if they are two codes");
+    const auto& [other, place] = positions_.entries()[first->second];
+    if (!is_plain_whole(other) || !is_plain_whole(field))
+      refuse(field, "has the same value as " + in_quotes(to_utf8(other)) +
+                        ": write them alike, or put a letter in front if they are two codes");
+    position = place;
   }
   positions_.add(field, position);
   return static_cast<double>(position);

@@ -1,10 +1,13 @@
 #pragma once
 
 #include <cmath>
+#include <optional>
 #include <span>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
+#include "node/data/classes.h"
 #include "node/data/loaders/numbers.h"
 #include "node/data/loaders/spellings.h"
 #include "node/data/loaders/table_layout.h"
@@ -68,6 +71,11 @@ class ColumnReader {
   double level(const Fields& fields) {
     return known_ ? static_cast<double>(*known_) : add_level(fields);
   }
+  // Of rows for a trained model, whose unknown levels count as the reference. Empty: there are
+  // none.
+  //
+  // Errors  ConfigError: most of these rows have one, which is a doubt.
+  std::string note_on_new_levels(std::uint64_t rows) const;
 
  private:
   std::string_view text_of_level(const Fields& fields) const {
@@ -80,6 +88,7 @@ class ColumnReader {
     return known_ != nullptr;
   }
   double add_level(const Fields& fields);
+  double trained_level(std::string_view field, const std::string& name);
   void look_at_sample();
   double read_any(const Fields& fields);
   double read_text(std::string_view field);
@@ -93,6 +102,11 @@ class ColumnReader {
   bool plain_ = false;                  // a number with a point needs no further check
   Spellings positions_;                 // of the levels
   const std::size_t* known_ = nullptr;  // of the one that read() has just seen
+  // By the name of a level: the entry of its first spelling.
+  std::unordered_map<std::string, std::size_t> first_spellings_;
+  std::optional<NameIndex> trained_levels_;
+  std::uint64_t new_rows_ = 0;  // with a level that the model does not know
+  std::string first_new_level_;
 };
 
 }  // namespace starling::data

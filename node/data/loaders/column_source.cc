@@ -165,6 +165,10 @@ bool OfferedTable::has(const std::string& name) {
   return offered_table && offered_table->name == name;
 }
 
+const Dataset* OfferedTable::rows(const std::string& name) {
+  return has(name) && offered_table->matrix ? &*offered_table->matrix : nullptr;
+}
+
 std::unique_ptr<Source> OfferedTable::open(const std::string& name) {
   if (!has(name)) return nullptr;
   return std::make_unique<OfferedSource>(*offered_table);

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -62,6 +63,7 @@ struct ColumnTable {
   std::string name;  // in the place of a file name
   std::uint64_t rows = 0;
   std::vector<Column> columns;
+  std::optional<Dataset> matrix = {};  // instead of them: numbers that need no reading
 };
 
 // While this exists, Source::open() on this thread finds the table under its name.
@@ -74,6 +76,7 @@ class OfferedTable {
 
   static bool has(const std::string& name);
   static std::unique_ptr<Source> open(const std::string& name);  // null: no such table
+  static const Dataset* rows(const std::string& name);           // null: no such matrix
 };
 
 // Those of the table that the reader sees.

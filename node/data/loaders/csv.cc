@@ -568,6 +568,9 @@ void TableReader::describe() {
           {named_warning("many_missing",
                          data_.form.title(variable) +
                              " is missing in more than a quarter of the rows, and was filled in")});
+  for (const ColumnReader& column : columns_)
+    if (std::string note = column.note_on_new_levels(choice_.passed()); !note.empty())
+      data_.notes.push_back(std::move(note));
   if (!first_none_.empty()) data_.notes.emplace_back(kNoneIsMissing);
   if (weightless_ > 0)
     data_.notes.push_back("left out " + counted(weightless_, "row") + " with weight 0");

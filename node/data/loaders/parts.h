@@ -66,6 +66,7 @@ class Parts {
   explicit Parts(Source& only);
 
   const std::string& name() const { return files_.name; }  // of the whole set
+  const DataFiles& files() const { return files_; }
   bool several() const { return files_.rows.size() > 1; }
   bool has_files() const { return !files_.rows.empty(); }  // else it has only a source
   Format format() const { return format_; }

@@ -42,6 +42,7 @@ ViewRun<Real>::ViewRun(AcrossViews& node, Objective& objective, RunParameters pa
   const std::vector<std::byte>& x = member_.local.model;
   // Sums before and after the return of a node would reveal its part.
   if (lacks_rows_ && !uses_sums(settings_)) parameters_.fit.confirms = false;
+  if (lacks_rows_) parameters_.fit.scores = false;
   executor_.bind(context_);
   if (node.cluster.quorum().can_spare(0)) executor_.stop_at_nan();
   context_.set_masks(membership_.masks());

@@ -87,11 +87,12 @@ Json record_json(const NodeRecord& r) {
     json.push_back({size.dimension, size.gradient_work, size.hessian_work, size.sparse ? 1 : 0,
                     size.lost_digits ? 1 : 0});
   if (r.constants.start_value > 0) json.push_back(r.constants.start_value);
+  if (r.constants.has_test_rows) json.push_back(true);
   return json;
 }
 
 NodeRecord record_of(const Json& json) {
-  if (!json.is_array() || json.size() < 7 || json.size() > 9)
+  if (!json.is_array() || json.size() < 7 || json.size() > 10)
     throw Json::type_error::create(302, "not a record", &json);
   NodeRecord r;
   r.gap_2 = number(json[0]);
@@ -99,8 +100,10 @@ NodeRecord record_of(const Json& json) {
   r.mixing_steps = whole<std::uint16_t>(json[2]);
   r.constants = {number_or_infinite(json[3]), number(json[4]), number_or_infinite(json[5]),
                  number(json[6])};
-  const bool has_size = json.size() > 7 && !json[7].is_number();
-  if (json.size() > 7U + has_size) r.constants.start_value = number(json.back());
+  r.constants.has_test_rows = json.back() == true;
+  const std::size_t size = json.size() - r.constants.has_test_rows;
+  const bool has_size = size > 7 && !json[7].is_number();
+  if (size > 7U + has_size) r.constants.start_value = number(json[size - 1]);
   if (has_size)
     r.constants.size = {whole<std::uint64_t>(json[7].at(0)), whole<std::uint64_t>(json[7].at(1)),
                         whole<std::uint64_t>(json[7].at(2)), json[7].size() > 3 && json[7][3] == 1,

@@ -39,7 +39,7 @@ void update_addresses(Network& network, const Config& before, const Config& now,
   auto keys = key_book(now, id);
   Config changed = before;
   changed.nodes = now.nodes;
-  network.update_addresses({endpoints_of(now), shared_values(changed), keys, keys});
+  network.update_addresses({endpoints_of(now), values_for_neighbors(changed), keys, keys});
 }
 
 void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,

@@ -259,7 +259,7 @@ int check_node(const Config& config, std::uint32_t id) {
   ZmqTransport transport(listen_address(config, id), zmq_options(config, key_book(config, id)));
   const auto neighbors = experiment.graph.neighbors(id);
   ConnectivityCheck::Options options{
-      id, shared_values(config), endpoints_of(config), {neighbors.begin(), neighbors.end()}};
+      id, values_for_neighbors(config), endpoints_of(config), {neighbors.begin(), neighbors.end()}};
   options.needs_every_edge = needs_all_links(experiment.schedule.get()) ||
                              !way_of(config.shared).allows(Feature::smaller_views);
   ConnectivityCheck check(std::move(options), transport);

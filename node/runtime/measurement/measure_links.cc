@@ -74,7 +74,7 @@ void measure_links(const Config& config, std::uint32_t id, const std::string& me
       std::getline(std::ifstream(path), first) && first.find("starling links") == std::string::npos)
     throw ConfigError("--measure: '" + printable(path) + "' exists, and is no table of links");
   const std::vector<NodeId> absent = absent_nodes(config, id, without);
-  auto shared = shared_values(config);
+  auto shared = values_for_neighbors(config);
   if (!without.empty()) shared["--without"] = listed(absent);
   tune_malloc();
   Sockets sockets(config, id, {meet});

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include <cstdlib>
+#include <nlohmann/json.hpp>
 
 #include "consensus/kernels/team.h"
 #include "node/config/in_place.h"
@@ -15,6 +16,7 @@
 #include "node/data/loaders/loaders.h"
 #include "node/files/earlier_model.h"
 #include "node/files/ending.h"
+#include "node/files/figures.h"
 #include "node/files/result_file.h"
 #include "node/network/cluster/network/network.h"
 #include "node/runtime/discovery/keys.h"
@@ -137,6 +139,8 @@ struct Run final : NodeEvents {
                       parameters.mix.steps())));
     if (const auto& route = parameters.mix.sum)
       log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
+    if (process.config.shared.objective.chooses_penalty())
+      log.info("before the first step, the nodes compare penalties on exact sums");
     log.debug(
         "running: nodes={} mixing_steps={} contraction={:.4g} step_size={:.6g} smoothness={:.6g} "
         "strong_convexity={:.6g}",
@@ -302,6 +306,14 @@ NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeR
   if (const Progress::Check& check = result.progress.check; check.sums > 0)
     log.info("the check of the optimum took {} sums, and began at the objective {:.9g}", check.sums,
              check.value_before);
+  if (const auto& path = result.progress.path)
+    log.info("of {} penalties, l1 = {:.4g} with l2 = {:.4g} has the least held-out loss, {:.6g}",
+             path->points.size(), path->best().l1, path->best().l2, path->best().loss);
+  if (const auto& test = result.progress.test)
+    log.info("on the test rows of all nodes: {}", json_of(*test).dump());
+  else if (!config.local.test_data.empty() && code == 0 && !has_launcher)
+    log.warn(named_warning(
+        "no_effect", "this run adds up no figures of local.test_data; use starling evaluate"));
   const StopSettings& stop = config.shared.stop;
   const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
   log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
@@ -348,6 +360,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host, ViewEng
   const bool in_place = program && program->run;
   if (!experiment.has_own_files && !experiment.outline && !in_place) {
     local = make_objective(config, experiment, options.id);
+    experiment.data.notes.append_range(local->objective->test_rows().notes);
     release_rows(config, experiment);
   }
   const bool owns_process = !program && !warnings;

@@ -45,7 +45,7 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   NetworkOptions options;
   options.self = id;
   options.instance = std::move(instance);
-  options.shared = shared_values(config);
+  options.shared = values_for_neighbors(config);
   options.endpoints = endpoints_of(config);
   for (const NodeAddress& node : config.nodes)
     if (node.listen.empty()) options.dial_only.insert(node.id);
@@ -70,7 +70,7 @@ NetworkOptions network_options(const Config& config, const Entry& entry, std::st
 
 JoinHandshake::Options join_options_of(const Config& config, std::string instance) {
   return {.instance = std::move(instance),
-          .shared = shared_values(config),
+          .shared = values_for_neighbors(config),
           .start_limit = duration(config.local.start_limit),
           .grace = duration(config.local.grace)};
 }

@@ -17,6 +17,7 @@
 #include "node/data/experiment/constants.h"
 #include "node/data/experiment/objective_library.h"
 #include "node/data/experiment/share_sums.h"
+#include "node/data/experiment/test_data.h"
 #include "node/data/experiment/trained_model.h"
 #include "node/files/safetensors.h"
 #include "node/runtime/reports/console.h"
@@ -74,7 +75,7 @@ Objective in_float64(const Config& config, const Experiment& experiment, NodeId 
   request.node = self;
   request.nodes = experiment.nodes();
   request.precision = STARLING_FLOAT64;
-  request.config = config.shared.objective.config.c_str();
+  request.config = narrow.config().c_str();
   request.data = &narrow.data();
   request.local = keys.c_str();
   return {*experiment.table, request, false};
@@ -132,7 +133,8 @@ void write_evaluation(const Process& process, const Experiment& experiment, Node
     sums.at_start = objective.gradient<double>(start.data(), nullptr);
   }
   sums.train = predict_own_rows(*experiment.objective, objective, mean);
-  if (is_first) sums.test = predict_test_rows(config, experiment, objective, mean);
+  if (is_first || has_test_file_per_node(config))
+    sums.test = predict_test_rows(config, experiment, self, objective, mean);
   const starling_data& data = own.data();
   sums.rows = static_cast<double>(data.rows);
   sums.columns = static_cast<double>(data.columns);

@@ -94,6 +94,10 @@ Json progress_json(NodeId self, const ParticipantReport& report) {
             {"gradient_age", report.gradient_age},
             {"elapsed", report.elapsed_s}};
   if (p.check.sums > 0) json["check_sums"] = p.check.sums;
+  if (p.choice.sums > 0) {
+    json["choice_sums"] = p.choice.sums;
+    json["penalties"] = p.choice.penalties;
+  }
   if (report.job_progress) json["progress"] = *report.job_progress;
   if (const auto& transfers = report.transfers)
     json["transfers"] = {{"completed", transfers->completed},
@@ -169,6 +173,7 @@ void NodeReport::print_line(const ParticipantReport& report) {
   char number[64];
   std::string line =
       "step " + std::to_string(p.step) + " of at most " + std::to_string(settings_.stop.steps);
+  if (p.choice.sums > 0) line = "penalties compared: " + std::to_string(p.choice.penalties);
   const auto add = [&](const char* format, double value) {
     std::snprintf(number, sizeof number, format, value);
     line += number;

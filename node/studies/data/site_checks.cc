@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
+#include <set>
 
 #include "node/data/classes.h"
 #include "node/data/doubts.h"
@@ -164,6 +165,12 @@ bool has(const std::vector<std::string>& names, const std::string& name) {
   return std::ranges::count(names, name) > 0;
 }
 
+bool have_one_in_common(const std::vector<std::string>& names,
+                        const std::vector<std::string>& others) {
+  const std::set<std::string_view> known(names.begin(), names.end());
+  return std::ranges::any_of(others, [&](const std::string& name) { return known.contains(name); });
+}
+
 // Rows may differ much in their time at risk. But then they do so in events, too.
 bool has_larger_unit(const Risk& brief, const Risk& lengthy) {
   constexpr double kRateFactor = 5, kTimeFactor = 3;
@@ -278,15 +285,14 @@ class Comparison {
   bool shares_no_name(const std::string& title, const std::vector<std::string>& names,
                       NamesOf names_of, std::size_t most_of_two) {
     const auto shares = [&](const Profile& other) {
-      return std::ranges::find_first_of(names, names_of(other)) != names.end();
+      return have_one_in_common(names, names_of(other));
     };
     if (names.size() < 2 || site_.others.empty() || std::ranges::any_of(site_.others, shares))
       return false;
     std::vector<std::string> common = names_of(site_.others[0]);
     for (const Profile& other : site_.others)
-      std::erase_if(common, [theirs = names_of(other)](const std::string& name) {
-        return !has(theirs, name);
-      });
+      std::erase_if(common, [theirs = std::set(std::from_range, names_of(other))](
+                                const std::string& name) { return !theirs.contains(name); });
     add(other_codes(
         title, "has " + double_quoted(names) + here_ + ", and none of these on the others",
         common.size() >= 2 &&
@@ -577,7 +583,7 @@ bool term_exposes_site(const SiteView& site) {
     if (variables[j].role != Variable::Role::category || variables[j].levels.size() < 2) continue;
     const std::vector<std::string> own = levels_at(site.profile, site.schema, j);
     const auto shares_none = [&](const Profile& other) {
-      return std::ranges::find_first_of(own, levels_at(other, site.schema, j)) == own.end();
+      return !have_one_in_common(own, levels_at(other, site.schema, j));
     };
     if (own.size() == 1 || std::ranges::any_of(site.others, shares_none)) return true;
   }

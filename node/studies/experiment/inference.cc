@@ -7,6 +7,7 @@
 
 #include "consensus/execution/requirements.h"
 #include "node/data/loaders/loaders.h"
+#include "node/files/figures.h"
 #include "node/studies/experiment/concealed_fit.h"
 #include "node/studies/experiment/faulty_terms.h"
 #include "node/studies/experiment/standard_errors.h"
@@ -28,6 +29,8 @@ std::string why_no_errors(const Settings& settings, const Findings* found) {
   const ObjectiveSettings& objective = settings.objective;
   if (settings.privacy.on())
     return "the gradients had noise for privacy, and an exact Hessian would reveal rows";
+  if (!find_objective(objective.kind)->loss.is_likelihood())
+    return "they are not computed for " + objective.kind;
   if (objective.l2 > 0 || objective.nonsmooth())
     return "a penalty or bound (l2, l1, lower, upper) biases the estimates; fit without it";
   if (objective.weighting != "samples")
@@ -180,7 +183,9 @@ void add_fit(Model& model, const Settings& settings, const Experiment& experimen
   if (found && objective.weighting == "samples") {
     if (found->totals)
       add_totals(fit, objective, *found->totals);
-    else if (objective.trials.empty() && objective.time.empty())
+    else if (const RowLoss kind = experiment.objective->loss;
+             objective.trials.empty() && objective.time.empty() &&
+             (kind.is_likelihood() || kind.has_log_link()))
       fit["deviance"] = 2 * weight * loss;
   }
   std::string why = why_no_errors(settings, found);
@@ -206,6 +211,8 @@ void add_fit(Model& model, const Settings& settings, const Experiment& experimen
       why = add_standard_errors(model, fit, objective, experiment, *found, variance);
   }
   if (!why.empty()) fit["no_standard_errors"] = why;
+  if (progress.path) fit["penalty"] = json_of(*progress.path);
+  if (progress.test) fit["test"] = json_of(*progress.test);
   conceal_fit(settings, experiment, model, fit);
   model.fit = fit.dump(-1, ' ', false, Json::error_handler_t::replace);
 }

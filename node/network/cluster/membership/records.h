@@ -12,7 +12,10 @@ namespace starling::cluster {
 class Records {
  public:
   Records(Member& member, const ClusterKind& kind) : member_(member), kind_(kind) {
-    if (member.masks_sums() || (!member.options.mask_secret.empty() && confirms(member.settings)))
+    const Settings& settings = member.settings;
+    const bool may_add =
+        confirms(settings) || may_score(settings) || settings.objective.chooses_penalty();
+    if (member.masks_sums() || (!member.options.mask_secret.empty() && may_add))
       mask_keys_.emplace(member.options.mask_secret);
   }
 
