@@ -13,22 +13,12 @@ from typing import Any
 import numpy as np
 
 from .file_names import DESCRIPTION, MODEL
+from .model_file import read_model
 
 # A node sorts the classes. So for the time of the run, a class with a declared place gets this.
 RANK, RANKS = "(#{:04}) ", re.compile(r"\(#\d{4}\) ")
 _ALIGNMENT = 8
 _FIGURES = ("count", "percent", "mean", "deviation", "total")
-
-
-def read_model(folder: pathlib.Path) -> tuple[dict[str, str], dict[str, Any]]:
-    """The metadata and the tensors of a linear model."""
-    content = (folder / MODEL).read_bytes()
-    start = 8 + struct.unpack_from("<Q", content)[0]
-    header = json.loads(content[8:start])
-    return header.pop("__metadata__"), {
-        name: np.frombuffer(content[start:][slice(*entry["data_offsets"])],
-                            {"F64": "<f8", "F32": "<f4"}[entry["dtype"]]).reshape(entry["shape"])
-        for name, entry in header.items()}
 
 
 def _write_model(folder: pathlib.Path, metadata: dict[str, str], tensors: dict[str, Any]) -> None:

@@ -58,6 +58,16 @@ def _json_of(value: Any) -> bytes:
     return json.dumps(value, default=plain).encode()
 
 
+def answer_of(handle: int, what: str, addresses: Sequence[int] = (), **request: Any) -> Any:
+    """Of node/studies/site_library.cc."""
+    text = _json_of({"what": what, **request})
+    buffers = (ctypes.c_void_p * len(addresses))(*addresses)
+    answer = json.loads(library.starling_site_ask(handle, text, buffers))
+    if isinstance(answer, dict) and "error" in answer:
+        raise error_of(answer["code"], answer["error"])
+    return answer
+
+
 @dataclasses.dataclass
 class Offer:
     """A call of another site."""
@@ -98,12 +108,7 @@ class Links:
     def ask(self, what: str, addresses: Sequence[int] = (), **request: Any) -> Any:
         if not self._handle:
             raise Ended("the program has closed this Site")
-        text = _json_of({"what": what, **request})
-        buffers = (ctypes.c_void_p * len(addresses))(*addresses)
-        answer = json.loads(library.starling_site_ask(self._handle, text, buffers))
-        if isinstance(answer, dict) and "error" in answer:
-            raise error_of(answer["code"], answer["error"])
-        return answer
+        return answer_of(self._handle, what, addresses, **request)
 
     def read(self, what: str, size: int, **request: Any) -> bytes:
         buffer = ctypes.create_string_buffer(size)

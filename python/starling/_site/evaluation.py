@@ -1,7 +1,7 @@
 """Site.evaluate() and Fit.evaluate(): how well a fit ranks and predicts some rows.
 
-Every figure comes from totals over the sites. A pair of rows from two sites would need their single
-scores, so the concordance counts the pairs within each site, as a Cox model does.
+Every figure comes from totals over the sites. The concordance counts the pairs within each site, as
+a Cox model does. The AUC ranks the rows of all sites, by counts of their scores (scoring.py).
 """
 
 import operator
@@ -19,6 +19,8 @@ from .factors import Category
 from .model import level_text
 from .pool import Pool, is_small, require_table
 from .ranking import Spans
+from .scoring import test_figures
+from .sums import masked_sum
 
 if TYPE_CHECKING:
     from .prediction import Predictor
@@ -90,7 +92,9 @@ class Evaluation:
     def __init__(self, pool: Pool, model: "Predictor", data: Any, site: Any = None) -> None:
         require_table(data)
         self._pool, self._model, self._kind = pool, model, model.summary["model"]
+        model.accept = pool.accept
         rows = pd.DataFrame({key: np.zeros(0) for key in ("y", "score", "offset")})
+        self._class_scores = np.zeros((0, 0))
         if len(data):
             rows = self._read(model, data, site)
         rows = rows.assign(**{key: 1.0 for key in ("weights", "trials") if key not in rows})
@@ -118,7 +122,7 @@ class Evaluation:
         rows["y"], rows["offset"] = _outcomes(model, data, "trials" in rows), model.offset(data)
         scores = model.predict(data, True, site)
         if self._kind == "softmax":
-            scores = scores[model.classes()].to_numpy()
+            self._class_scores = scores = scores[model.classes()].to_numpy()
             scores = np.where(np.isnan(scores).any(axis=1), np.nan, scores.argmax(axis=1))
         return rows.assign(score=np.asarray(scores))
 
@@ -131,9 +135,10 @@ class Evaluation:
             raise pool.refusal(f"an evaluation needs {pool.least_rows} rows without a missing "
                                f"value, and {least} of each outcome{pool.why(least)}")
         found: dict[str, Any] = {"rows": rows, "dropped_rows": dropped}
+        if self._kind != "cox":
+            found = self._test_figures(least) | found
         if self._kind == "softmax":
-            right, weight = pool.add([weights @ (self._score == y), weights.sum()])
-            return found | {"accuracy": right / weight}
+            return found
         mean, squares = pool.add([self._score.sum(), self._score @ self._score]) / rows
         centered = self._score - mean
         found |= self._concordance() | self._slope(rows, mean)
@@ -144,11 +149,17 @@ class Evaluation:
         hides = pool.add(int(is_telling)) > 0 or is_small(cells, least).any()
         predicted = (self._spans.expected_events(centered, weights) if self._kind == "cox"
                      else self._trials * self._mean(self._score))
-        if self._kind == "least_squares":
-            errors, weight = pool.add([weights @ (y - predicted) ** 2, weights.sum()])
-            found["rmse"] = np.sqrt(errors / weight)
         cuts = _TENTHS * np.sqrt(max(squares - mean * mean, 0))
         return found | self._calibration(np.searchsorted(cuts, centered), predicted, least, hides)
+
+    def _test_figures(self, least_cell: int) -> dict[str, Any]:
+        call, kind = self._pool.call, self._kind
+        return test_figures(
+            lambda words: masked_sum(call, words, True) if call else words,
+            (self._pool.min_rows, least_cell) if call else (0, 0), kind, {},
+            self._model.classes() if kind in ("logistic", "softmax") else [],
+            scores=self._class_scores[self._used] if kind == "softmax" else self._score,
+            label=self._y / self._trials, weight=self._weights * self._trials)
 
     def compared(self) -> comparison.Compared:
         """The score stands for all terms, where they go with the outcome."""

@@ -29,7 +29,10 @@ def entries_of(accept: Any) -> list[str]:
 
 def require_table(data: Any) -> None:
     if not isinstance(data, pd.DataFrame):
-        raise Refused(f"data is a {type(data).__name__}; expected a pandas.DataFrame")
+        kind, package = type(data).__name__, type(data).__module__.partition(".")[0]
+        if hasattr(data, "to_pandas"):
+            raise Refused(f"data is a {package}.{kind}; pass data.to_pandas()")
+        raise Refused(f"data is a {kind}; expected a pandas.DataFrame")
 
 
 @dataclasses.dataclass

@@ -4,7 +4,7 @@ import csv
 import dataclasses
 import json
 import pathlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -13,8 +13,9 @@ import patsy
 
 from .. import Refused
 from . import design, factors
-from .amendment import read_model
 from .expressions import Expression
+from .levels import note_new_levels
+from .model_file import read_model
 from .pool import require_table
 
 _KEYS_OF_OUTCOME = ("weights", "trials", "time", "entry", "strata")
@@ -27,6 +28,7 @@ class Predictor:
     summary: Mapping[str, Any]
     estimates: "pd.Series[float]"
     functions: Mapping[str, Any] | None  # None if the formula is not trusted
+    accept: Sequence[str] = ()
 
     def _evaluate(self, code: str, data: pd.DataFrame, columns: Any,
                   is_category: bool) -> factors.Values:
@@ -53,9 +55,24 @@ class Predictor:
             return values
         agreed = design.with_levels(values, levels, len(levels))
         if (unknown := agreed.codes == len(levels)).any():
-            level = values.levels[values.codes[unknown.argmax()]]
-            raise Refused(f"{code}: no site had the level {level!r}; expected one of {levels}")
+            note_new_levels(code, values.levels[values.codes[unknown.argmax()]], unknown, levels,
+                            f"counts as {levels[self._reference(code)]!r}", self.accept)
+            agreed.codes[unknown] = self._reference(code)
         return agreed
+
+    def _reference(self, code: str) -> int:
+        """The level without an indicator; the first one if the contrast has no such level."""
+        for block in self.form["blocks"]:
+            contrast = dict(zip(block["factors"], block["contrasts"])).get(code) or []
+            for level, row in enumerate(contrast):
+                if not any(row):
+                    return level
+        return 0
+
+    def _fills(self) -> dict[str, float]:
+        """What the fit has put into the gaps of each term."""
+        metadata, tensors = read_model(self.folder)
+        return dict(zip(json.loads(metadata["columns"]), tensors.get("training.fill", ())))
 
     def _column(self, key: str, name: str, data: pd.DataFrame) -> "pd.Series[Any]":
         if name not in data:
@@ -106,8 +123,11 @@ class Predictor:
         kind = summary["model"]
         by_class = estimates.unstack("class") if kind == "softmax" else estimates.to_frame()
         scores = np.tile(self.offset(data)[:, None], by_class.shape[1])
+        fills = self._fills()
         for block in blocks:
             for name, column in block.columns(values, len(data)):
+                if name in fills:
+                    column = np.where(np.isnan(column), fills[name], column)
                 scores += np.outer(column, by_class.loc[name])
         if form["site"] is None and site is not None:
             raise Refused("site: this model has no site effects")

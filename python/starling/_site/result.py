@@ -11,7 +11,7 @@ import os
 import pathlib
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .. import Refused
@@ -177,31 +177,37 @@ class Fit:
             write_result(target / name, content)
 
     def predict(self, data: "pandas.DataFrame", *, linear: bool = False,
-                site: str | int | None = None) -> Any:
+                site: str | int | None = None, accept: str | Iterable[str] = ()) -> Any:
         """For each row: the mean, the probability of the event, or the risk score of a Cox model.
 
-        It needs no other site. A row with a missing value gives NaN. For softmax, the result has
-        one column per class. An offset or exposure comes from the column that the fit has named,
-        or else from the column "offset" or "exposure". If the table of the fit had other values
-        under that name, the name gets the ending "_values".
+        It needs no other site. A row with a missing value gives NaN, unless the fit has filled such
+        gaps. An unknown level counts as the reference. For softmax, the result has one column per
+        class. An offset or exposure comes from the column that the fit has named, or else from the
+        column "offset" or "exposure". If the table of the fit had other values under that name, the
+        name gets the ending "_values".
 
         linear  returns the linear predictor instead
         site    of these rows, with site_effects; None: the site that has made this fit
-        Errors  Refused, also for an unknown level
-        """
-        return self._predictor().predict(data, linear, site)
-
-    def evaluate(self, data: "pandas.DataFrame", *,
-                 site: str | int | None = None) -> dict[str, Any]:
-        """As Site.evaluate(), for these rows alone. It needs no other site.
-
-        site    as for predict()
+        accept  "new_levels" if most rows may have an unknown level
         Errors  Refused
         """
-        from .evaluation import Evaluation
-        from .pool import Pool
+        from .pool import entries_of
 
-        return Evaluation(Pool(), self._predictor(), data, site).result()
+        predictor = self._predictor()
+        predictor.accept = entries_of(accept)
+        return predictor.predict(data, linear, site)
+
+    def evaluate(self, data: "pandas.DataFrame", *, site: str | int | None = None,
+                 accept: str | Iterable[str] = ()) -> dict[str, Any]:
+        """As Site.evaluate(), for these rows alone. It needs no other site.
+
+        site, accept  as for predict()
+        Errors        Refused
+        """
+        from .evaluation import Evaluation
+        from .pool import Pool, entries_of
+
+        return Evaluation(Pool(accept=entries_of(accept)), self._predictor(), data, site).result()
 
     def _predictor(self) -> "Predictor":
         from .prediction import Predictor

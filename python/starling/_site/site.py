@@ -78,6 +78,7 @@ class Site:
                                  for key, value in set.items()])
         self.id, self.size = self._links.id, len(self._links.others) + 1
         self._out = pathlib.Path(out or f"runs/{self._links.about['name']}").absolute()
+        self._has_out = out is not None
         self._lock, self._process = threading.Lock(), os.getpid()
         self._made: collections.Counter[str] = collections.Counter()
         self._memory: "Memory | None" = None  # it needs pandas
@@ -91,6 +92,9 @@ class Site:
         """Leaves the study, and waits for the reports. The end of the program does this, too."""
         with self._lock:
             self._close()
+
+    def __deepcopy__(self, _: object) -> "Site":
+        return self  # the clones of an estimator share its connections
 
     def __enter__(self) -> "Site":
         return self
@@ -202,13 +206,14 @@ class Site:
 
     def evaluate(self, fit: Fit, data: "pandas.DataFrame", *,
                  accept: _Doubts = ()) -> dict[str, Any]:
-        """How well a fit ranks and predicts these rows of all sites, if they have no missing value.
+        """How well a fit ranks and predicts these rows of all sites. It fills gaps as the fit did.
 
-        The result has `rows`, `dropped_rows` and `warnings`. Softmax adds `accuracy`, the others:
+        The result has `rows`, `dropped_rows` and `warnings`, and all but Cox have the test figures
+        of a node, such as `loss`, `accuracy`, `recall` and `auc`. All but softmax add:
 
-        concordance          over the pairs within a site and stratum; for logistic, the AUC
+        concordance          over the pairs within a site and stratum
         slope                of the calibration; both with _error, _lower and _upper
-        observed, predicted  the mean outcome; NaN if it is hidden. Least squares adds `rmse`.
+        observed, predicted  the mean outcome; NaN if it is hidden.
                              A Cox model has no baseline hazard, so its `predicted` is NaN.
         groups               a table of these means by rising score; None if it is hidden
         accept               as for fit
@@ -289,8 +294,11 @@ class Site:
         return found, [text.rpartition(" [")[0] for text in warnings]  # without their names
 
     def _settings(self, model: "Model", name: str | None) -> list[str]:
-        values = {f"shared.objective.{key}": text for key, text in model.keys.items() if text}
-        values |= {"shared.name": _title(model, name),
+        return self._settings_of(model.keys, _title(model, name))
+
+    def _settings_of(self, keys: Mapping[str, str], name: str) -> list[str]:
+        values = {f"shared.objective.{key}": text for key, text in keys.items() if text}
+        values |= {"shared.name": name,
                    "shared.membership.on_death": "wait",
                    "local.start_limit": str(_LOADING_SECONDS),
                    "local.hold_limit": str(self._links.about["grace_max"])}
@@ -299,14 +307,21 @@ class Site:
     def _run(self, call: Call, model: "Model", name: str | None, folder: pathlib.Path,
              sitting_out: list[int]) -> list[str]:
         """Returns the warnings in the log of the node."""
+        end = self._run_node(call, "fit", model.table, set=self._settings(model, name),
+                             out=str(folder.parent), sitting_out=sitting_out,
+                             **model.table.request())
+        return str(end["warnings"]).splitlines()
+
+    def _run_node(self, call: Call, what: str, rows: Any, /, **request: Any) -> dict[str, Any]:
+        """Returns how the node has ended, if it has a model. rows: what it reads."""
         links = self._links
-        run = int.from_bytes(hashlib.sha256(" ".join(call.round).encode()).digest()[:8], "big") | 1
+        digest = hashlib.sha256(call.name_of_next_stage().encode()).digest()
+        run = int.from_bytes(digest[:8], "big") | 1
         while self._tables and not links.ask("end", milliseconds=PAUSE):  # an abandoned fit
             call.require_others()
-        self._tables[:] = [model.table]
+        self._tables[:] = [rows]
         try:
-            links.ask("fit", set=self._settings(model, name), run=run, out=str(folder.parent),
-                      sitting_out=sitting_out, **model.table.request())
+            links.ask(what, run=run, **request)
             while not (end := links.ask("end", milliseconds=PAUSE)):
                 call.require_others()
         except BaseException:
@@ -314,7 +329,7 @@ class Site:
             raise
         self._tables.clear()
         if end["code"] in (OK, _BUDGET):
-            return str(end["warnings"]).splitlines()
+            return dict(end)
         for text in str(end["warnings"]).splitlines():
             if text.endswith("[sites_differ]"):  # the figures behind a doubt
                 log.warning("starling: %s", text)
