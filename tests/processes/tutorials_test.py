@@ -108,6 +108,12 @@ class Tutorials(unittest.TestCase):
         for path in re.findall(r"Open `(.*?)`", page("tutorials/study.md")):
             self.assertIn("<svg", (self.folder / path).read_text("utf-8"))
 
+    @label("pytorch")  # that Python has a new scikit-learn
+    def test_from_large_files_to_a_tested_model(self):
+        variables = environment(torch_python())
+        del variables["STARLING_LOCAL_BIND"]
+        self.follow("tutorials/large_files.md", variables)
+
     @label("pytorch")
     def test_pytorch_with_a_kill_and_a_return(self):
         variables = environment(torch_python())

@@ -32,6 +32,7 @@ constexpr const char* kUsage =
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   large       large fits from the file to the model, beside the fastest peer on equal cores
+  penalties   ten penalties and five folds, beside scikit-learn and glum  --python FILE
   choice      the automatic choice beside newton and lbfgs, on drawn shapes
   cores       gradients on one core and on all, beside NumPy and SciPy
   survival    a Cox model on two processes beside R's coxph    [--rscript FILE]

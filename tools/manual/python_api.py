@@ -18,7 +18,8 @@ INTRODUCTION = """\
 
 <!-- Generated from the docstrings and stubs in python/starling by tools/manual/python_api.py. -->
 
-[Your program as a node](../embedding.md) and [PyTorch](../pytorch.md) show these in use.
+[Your program as a node](../embedding.md), [PyTorch](../pytorch.md) and
+[scikit-learn estimators](../sklearn.md) show these in use.
 Type checkers and editors find the type of each argument in the package.
 """
 COLUMNS = 84
@@ -142,7 +143,8 @@ def entries(source: pathlib.Path, module: str, name: str, owners: dict[str, str]
     # The first definition counts: a setter follows its property, and a base follows its class.
     functions = {item.name: item for item in reversed(list(members(source, implementation)))
                  if isinstance(item, ast.FunctionDef)}
-    bases = [base for base in map(ast.unparse, first.bases) if not base.startswith("_")]
+    bases = [base for base in map(ast.unparse, first.bases)
+             if not base.startswith("_") and source.stem != "sklearn"]
     outline = [f"class {name}({', '.join(bases)})"] if bases else []
     if "__init__" in functions and name not in RETURNED:
         outline.append(signature(name, functions["__init__"]))
