@@ -179,6 +179,42 @@ class Models(Case):
                  class_weights="1=3")
         self.expect_model(logistic(0.01, weights * (1 + 2 * SICK), slice(None)))
 
+    def test_weights_follow_their_rows_into_each_share(self):
+        rows, labels = np.tile(X, (3, 1)), np.tile(SICK, 3)
+        weights = RANDOM.uniform(0.5, 2, len(rows)).round(3)
+        datasets.dump_svmlight_file(rows, labels, f"{self.folder}/all.svm", zero_based=False)
+        (self.folder / "all.svm.weight").write_text(
+            "\ufeff" + "".join(f"{weight}\r\n" for weight in weights), "utf-8")
+        for k, part in enumerate(np.array_split(range(len(rows)), 6)):
+            for name, values in ("x-{}.npy", rows), ("y-{}.npy", labels), ("x-{}.npy.w", weights):
+                with open(self.folder / name.format(k), "wb") as file:
+                    np.save(file, values[part])
+        pd.DataFrame(rows).add_prefix("x").assign(w=weights, y=labels).to_csv(
+            self.folder / "all.csv", index=False)
+        balanced = weights / np.bincount(labels, weights)[labels]
+        expected = linear_model.LogisticRegression(C=50, solver="newton-cholesky", tol=1e-12).fit(
+            rows, labels, balanced)
+        for keys in ({"data": "all.svm", "weights": ".weight"}, {"data": "all.csv", "weights": "w"},
+                     {"data": "x-*.npy", "labels": "y-*.npy", "weights": ".w"}):
+            with self.subTest(keys):
+                self.fit({"local.data": None, "local.test_data": None}, command=("run",), l2=0.01,
+                         class_weights="balanced", **keys)
+                self.expect_model(expected)
+
+    def test_each_host_starts_from_its_own_model(self):
+        self.write()
+        self.fit({"shared.algorithm.kind": "dgd_atc", "shared.stop.steps": 3}, l2=0.01)
+        sites, earlier = Sites(self, 5, 'algorithm.kind = "lbfgs"', [0.01, 9]), self.out
+        for i, address in enumerate(sites.free_addresses(5)):
+            sites.keygen(i, "--listen", address)
+        sites.send_lines(range(5))
+        sites.finish([sites.start(i, "--set", f"local.data={self.folder}/train-{i}.csv", "--set",
+                                  f"shared.objective.start={earlier}/node-{i}/model.safetensors")
+                      for i in range(5)], 0)
+        for i in range(5):
+            self.expect_model(logistic(0.01, np.ones((~IS_TEST).sum())),
+                              sites.result(i, "model.safetensors"))
+
     def test_a_category_with_100000_levels(self):
         levels = np.arange(400_000) % 100_000
         table = pd.DataFrame({"user": [f"u{k}" for k in levels], "y": RANDOM.normal(levels % 7)})
