@@ -60,6 +60,10 @@ void check_study(const Config& config) {
             "only counts have a dispersion: poisson, or logistic with trials; use \"robust\"");
   refuse_if(!o.cluster.empty() && (o.errors == "model" || o.errors == "quasi"),
             "shared.objective.errors", "shared.objective.cluster needs \"robust\"");
+  if (o.kind == "huber" && !config.values.contains("shared.objective.delta"))
+    throw ConfigError(
+        "shared.objective.delta is missing: huber counts larger errors linearly; set it to about "
+        "1.35 times a usual error, in the unit of the label");
   refuse_if(!o.class_weights.empty() && !o.trials.empty(), "shared.objective.class_weights",
             "a row with trials has both classes; remove one of the two keys");
 }

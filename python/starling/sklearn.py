@@ -23,6 +23,7 @@ from sklearn import linear_model, svm
 
 from ._site.site import Site
 from ._sklearn.base import Training, require_number
+from ._sklearn.huber import fit_with_scale
 from ._sklearn.kinds import Classifier, Regressor
 
 __all__ = ["ElasticNet", "GammaRegressor", "HuberRegressor", "Lasso", "LinearRegression",
@@ -167,25 +168,38 @@ class ElasticNet(Regressor):
 
 
 class HuberRegressor(Regressor):
-    """Minimizes the mean of Huber's loss, plus the penalty of ElasticNet.
+    """Least squares for small errors, while outliers count linearly. It also finds `scale_`.
 
-    Its namesake also estimates a scale. This one takes a threshold instead.
-
-    delta  in the unit of y: larger errors count linearly
+    epsilon  an outlier is further than this multiple of the scale from its prediction
+    alpha    one number
     """
 
-    def __init__(self, alpha: _Strength = 0.0001, *, delta: float = 1.0, l1_ratio: float = 0.0,
-                 fit_intercept: bool = True, standardize: bool = False, cv: Any = 5,
-                 site: _Place = None, accept: _Doubts = ()) -> None:
-        self.alpha, self.delta, self.l1_ratio = alpha, delta, l1_ratio
+    _penalizes_sum = True
+
+    def __init__(self, *, epsilon: float = 1.35, alpha: float = 0.0001, l1_ratio: float = 0.0,
+                 fit_intercept: bool = True, standardize: bool = False, site: _Place = None,
+                 accept: _Doubts = ()) -> None:
+        self.epsilon, self.alpha, self.l1_ratio = epsilon, alpha, l1_ratio
         self.fit_intercept, self.standardize = fit_intercept, standardize
-        self.cv, self.site, self.accept = cv, site, accept
+        self.site, self.accept = site, accept
+
+    def _chooses(self) -> bool:
+        require_number("alpha", self.alpha, 0)
+        return False
 
     def _loss(self) -> tuple[str, dict[str, float]]:
-        return "huber", {"delta": require_number("delta", self.delta, 1e-100)}
+        epsilon = require_number("epsilon", self.epsilon, 1)
+        return "huber", {"delta": epsilon * getattr(self, "scale_", 1)}
+
+    def _fit_numbers(self, training: Training, y: Any, total: float) -> tuple[Any, Any]:
+        def fit(labels: Any, scale: float) -> tuple[Any, Any]:
+            self.scale_ = scale
+            return self._run(training, labels, training.weights, total / scale)
+
+        return fit_with_scale(training, y, total, self.epsilon, self.fit_intercept, fit)
 
     def _twin(self) -> Any:
-        return linear_model.LinearRegression()
+        return linear_model.HuberRegressor(epsilon=self.epsilon, alpha=self.alpha)
 
 
 class _Deviance(Regressor):

@@ -83,9 +83,11 @@ def tweedie(power):
     return loss
 
 
-def huber(z, y):
-    slope = np.clip(z - y, -0.7, 0.7)
-    return slope * (z - y - slope / 2), slope
+def huber(delta):
+    def loss(z, y):
+        slope = np.clip(z - y, -delta, delta)
+        return slope * (z - y - slope / 2), slope
+    return loss
 
 
 def squared_hinge(z, y):
@@ -120,8 +122,11 @@ def cases():
     yield (ours.LinearSVC(C=0.01, penalty="l1"), BINARY,
            minimum(squared_hinge, BINARY, 100 / total, 0))
     for ratio in 0, 1:
-        yield (ours.HuberRegressor(0.02, delta=0.7, l1_ratio=ratio), NUMBER,
-               minimum(huber, NUMBER, 0.02 * ratio, 0.02 * (1 - ratio)))
+        model = ours.HuberRegressor(alpha=30, l1_ratio=ratio)
+        scale = clone(model).fit(X, NUMBER, WEIGHTS).scale_  # OneHost compares it
+        penalty = 30 * scale / total
+        yield model, NUMBER, minimum(huber(1.35 * scale), NUMBER, penalty * ratio,
+                                     penalty * (1 - ratio))
     for power, y in (1, COUNT), (1.6, COUNT * AMOUNT), (2, AMOUNT):
         yield (ours.TweedieRegressor(0.04, power=power, l1_ratio=0.5), y,
                minimum(tweedie(power), y, 0.02, 0.02))
@@ -154,6 +159,26 @@ class OneHost(Case):
         rows = np.c_[X, 100 * X[:, 0], X[:, 1] + X[:, 2]]
         self.expect_model(ours.LinearRegression().fit(rows, NUMBER),
                           linear_model.LinearRegression().fit(rows, NUMBER))
+
+    def test_huber_finds_the_scale_in_any_unit(self):
+        rows = X / X.std(axis=0)
+        expected = linear_model.HuberRegressor(alpha=0, **EXACT).fit(rows, NUMBER, WEIGHTS)
+        for unit, shift in (1, 0), (1e5, 0), (1e-5, 0), (1, 1e6):
+            found = ours.HuberRegressor(alpha=0).fit(rows, unit * NUMBER + shift, WEIGHTS)
+            np.testing.assert_allclose(np.append(found.coef_, found.scale_) / unit,
+                                       np.append(expected.coef_, expected.scale_), atol=1e-4)
+
+    def test_huber_ignores_wild_labels(self):
+        for size, noise in (1e9, 1), (50, 0):
+            y = X[:, 0] + noise * X[:, 3] + size * (np.arange(len(X)) % 10 == 0)
+            self.assertAlmostEqual(ours.HuberRegressor().fit(X[:, :1], y).coef_[0], 1,
+                                   delta=1e-3 + noise / 4)
+
+    def test_columns_that_are_no_numbers_are_named(self):
+        table = pd.DataFrame({"a": X[:, 0]})
+        for column in X[:, 1].round(1).astype(str), pd.date_range("2020", periods=len(X)):
+            with self.assertRaisesRegex(ValueError, "column 'b'"):
+                ours.Ridge().fit(table.assign(b=column), NUMBER)
 
     def test_auto_is_as_good_as_a_fine_grid(self):
         folds = PredefinedSplit(np.arange(200) % 4)
@@ -306,7 +331,23 @@ class ExactSums(FiveHosts):
         self.refused(fit(lambda _, rows, y: (rows, 2 * y - 1)), r"\[-1, 1\]")
         self.refused(fit(lambda _, rows, y: (np.where(rows > 9, np.nan, rows), y)),
                      "site 2", "site 2", "NaN", "site 2", "site 2")
+        self.refused(fit(lambda _, rows, y: (pd.DataFrame(rows).iloc[:, ::-1], y)),
+                     "name of column 1")
+        self.refused(fit(lambda _, rows, y: (rows * np.where(np.arange(8) == 3, 1000, 1), y)),
+                     'site 2: column "x3" may have another unit')
+        self.refused(fit(lambda _, rows, y: (rows, 1 - y)), "site 2: .*exchanged")
         self.assertEqual(len(self.results(fit(lambda *_: None))), 5)
+
+    def test_other_codes_and_another_unit_of_the_label(self):
+        table = pd.DataFrame({"a": X[:, 0], "sex": np.where(X[:, 7] > 0, "M", "F")})
+
+        def fit(change, **keys):
+            return lambda site, own: ours.Ridge(site=site, **keys).fit(
+                *(change if site.id == 4 else lambda *same: same)(table[own], NUMBER[own]))
+
+        self.refused(fit(lambda rows, y: (rows.replace("F", "W"), y)), '"sex" may have other codes')
+        self.refused(fit(lambda rows, y: (rows, 1000 * y)), '"y" may have another unit')
+        self.results(fit(lambda rows, y: (rows, 1000 * y), accept="sites_differ=y"))
 
     def test_a_scaler_of_each_host_is_refused_and_a_common_one_is_not(self):
         for scaler in (preprocessing.StandardScaler(), preprocessing.MinMaxScaler(),

@@ -141,6 +141,7 @@ class Penalties(Case):
         self.write()
         self.assertIn("test_data", self.fit({"local.test_data": None}, 2, l2=PENALTIES, folds=1))
         self.assertIn("l2", self.fit({"shared.algorithm.kind": "dgd_atc"}, 2, l2=PENALTIES))
+        self.assertIn("delta", self.fit(code=2, kind="huber"))
         self.assertIn("l1", self.fit(code=2, l1=[1, 2, 3], l2=[1, 2]))
         self.assertIn("fold", self.fit({"local.min_rows": 40}, 2, l2=PENALTIES))
         self.assertIn('one of "0", "1"', self.fit(code=2, class_weights="well=2"))

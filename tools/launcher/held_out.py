@@ -29,8 +29,9 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
     if chosen := summary.get("penalty"):
         ends = (chosen["path"][0], chosen["path"][-1])
         at_end = any((end["l1"], end["l2"]) == (chosen["l1"], chosen["l2"]) for end in ends)
-        table.append(("chosen penalty", f"{_penalty_text(chosen)} (of {len(chosen['path'])}"
-                      + ("; it is at their end)" if at_end else ")")))
+        table.append(("chosen penalty",
+                      f"{_penalty_text(chosen)}, the best of {len(chosen['path'])}"
+                      + "; a value beyond them may be better" * at_end))
     if test := summary.get("test"):
         table.append(("test rows", f"{test['rows']:,}"))
         if "accuracy" in test:

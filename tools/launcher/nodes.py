@@ -157,7 +157,8 @@ def fate(node: Node, reason: str = "") -> str:
         return ""
     if code > 128:
         return f"exit {code} (signal {code - 128})"
-    message = f": {node.last_message}" if node.last_message else ""
+    is_reason = node.last_message and not node.last_message.endswith("[new_levels]")
+    message = f": {node.last_message}" if is_reason else ""
     return f"exit {code} ({EXIT_CODES.get(code, 'unknown exit code')}){message}"
 
 

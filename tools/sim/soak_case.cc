@@ -77,6 +77,7 @@ class CaseDraw {
 
   bool is_slow() const { return case_.preset == "slow"; }
   bool is_wide() const { return case_.seed % kSeedsPerWideFit == 0 && !is_slow(); }
+  bool has_test_rows() const { return case_.seed % kSeedsPerTest == 0 && !is_slow(); }
   bool has_story() const { return find_fault_recipe(case_.preset)->story != Story::none; }
 
   std::string one_of(const Values& values) { return values[stream_.below(values.size())]; }
@@ -186,7 +187,7 @@ class CaseDraw {
   void add_held_out_rows(const SoakData& data) {
     if (case_.seed % kSeedsPerChoice == 0 && !is_slow())
       add({"shared.objective.l2=0.5,2", "shared.objective.folds=2"});
-    if (case_.seed % kSeedsPerTest == 0 && !is_slow()) add({"local.test_data=" + data.sites()});
+    if (has_test_rows()) add({"local.test_data=" + data.sites()});
   }
 
   void draw_steps() {
@@ -222,7 +223,7 @@ class CaseDraw {
   }
 
   void draw_links() {
-    maybe(0.3, "shared.chunk", {is_wide() ? "16384" : "64"});
+    maybe(0.3, "shared.chunk", {is_wide() || has_test_rows() ? "16384" : "64"});
     maybe(0.5, "local.link_window", {"64", "256"});
     maybe(0.3, "local.grace", {"1.5", "2"});
     maybe(0.1, "local.grace_max", {"10"});

@@ -179,7 +179,8 @@ void add_fit(Model& model, const Settings& settings, const Experiment& experimen
   Json fit{{"sites", members.size()},
            {"warnings", warnings_of(settings, experiment, members, found)}};
   add_sites(fit, experiment, members, found);
-  add_first_events(fit, data, experiment.study, model.rows);
+  if (experiment.objective->loss != RowLoss::tweedie)  // its labels are amounts
+    add_first_events(fit, data, experiment.study, model.rows);
   if (found && objective.weighting == "samples") {
     if (found->totals)
       add_totals(fit, objective, *found->totals);

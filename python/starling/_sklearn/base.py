@@ -1,9 +1,10 @@
 """What all estimators do: agree with the other hosts, run a node, and apply its model."""
 
 import dataclasses
+import functools
 import numbers
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, ClassVar
 
 import numpy as np
@@ -16,11 +17,13 @@ from sklearn.utils.validation import check_is_fitted, validate_data
 from .._site.site import Site
 from .._site.sums import digest
 from . import tables
+from .differences import compare_hosts
 from .hosts import Hosts, call_of_hosts
 from .rows import FORM, arrays_of, folds_of, weights_of
 from .scalers import scaler_of_this_host
 
 _OF_ONE_HOST = ("site", "cv")  # parameters that may differ
+_MOST_NAMED = 200  # columns whose names a message may show
 
 
 @dataclasses.dataclass
@@ -29,9 +32,10 @@ class Training:
 
     hosts: Hosts
     arrays: dict[str, Any]  # of the rows and their folds
-    shape: tuple[int, int]
     folds: int
     weights: Any  # None: no host has any
+    rows: Any
+    compare: Callable[[Any, int | None], None]  # the hosts, given the labels and their classes
 
 
 def require_number(name: str, value: Any, least: float, most: float = np.inf) -> float:
@@ -112,18 +116,20 @@ class LinearModel(BaseEstimator):
         with call_of_hosts(self.site, f"{type(self).__name__}.fit") as hosts:
             with hosts.preparing():
                 self._require_parameters(hosts)
-                levels, codes = tables.own_levels(X)
+                names, (levels, codes) = tables.names_of(X), tables.own_levels(X)
                 rows, y = self._checked_rows(X, y, bool(levels))
                 hosts.check_levels(levels, codes)
                 y, of_labels = self._checked_labels(y, hosts)
                 weights = weights_of(sample_weight, len(y))
                 folds, count = (folds_of(getattr(self, "cv"), y, is_classifier(self))
                                 if self._chooses() else (None, 0))
+                pool = hosts.pool(self._accepted())
                 hosts.call.must_agree |= {
                     "the number of columns of X": self.n_features_in_,
-                    "the names of the columns of X, or their order": digest(
-                        list(getattr(self, "feature_names_in_", ()))),
-                    "the columns with levels": ", ".join(levels),
+                    **{f"the name of column {j + 1} of X": name
+                       for j, name in enumerate(names[:_MOST_NAMED])},
+                    "the names of the later columns of X": digest(names[_MOST_NAMED:]),
+                    "the columns with levels": ", ".join(levels) or "none",
                     "whether X is sparse": scipy.sparse.issparse(rows),
                     "the number of folds": count}
             if levels:
@@ -137,7 +143,9 @@ class LinearModel(BaseEstimator):
             if weights is None and any(has_weights for _, has_weights, *_ in told.values()):
                 weights = np.ones(len(y))
             arrays = arrays_of(rows) | ({} if folds is None else {"fold": folds})
-            self._fit_labels(Training(hosts, arrays, rows.shape, count, weights), y,
+            compare = (functools.partial(compare_hosts, pool, *tables.parts_of(X, rows, levels))
+                       if pool else lambda *_: None)
+            self._fit_labels(Training(hosts, arrays, count, weights, rows, compare), y,
                              {host: told[host][0] for host in told})
         return self
 
@@ -149,7 +157,7 @@ class LinearModel(BaseEstimator):
 
     def _penalties(self) -> Any:
         """On the mean or on the sum of the losses; None: "auto"."""
-        given = getattr(self, self._strength, 0)
+        given: Any = getattr(self, self._strength, 0)
         if isinstance(given, str) and given == "auto":
             return None
         values = list(given) if np.ndim(given) == 1 and len(given) else [given]
@@ -170,7 +178,8 @@ class LinearModel(BaseEstimator):
 
     def _checked_rows(self, X: Any, y: Any, has_levels: bool) -> tuple[Any, Any]:
         if not has_levels:
-            return tuple(validate_data(self, X, y, y_numeric=not is_classifier(self), **FORM))
+            rows, y = validate_data(self, X, y, y_numeric=not is_classifier(self), **FORM)
+            return rows, y
         validate_data(self, X, y, skip_check_array=True)
         check_consistent_length(X, y)
         return X, column_or_1d(check_array(y, ensure_2d=False, dtype=None, input_name="y"))
@@ -222,7 +231,7 @@ class LinearModel(BaseEstimator):
             name: np.ascontiguousarray(values, np.float64)
             for name, values in (("label", labels), ("weight", weights)) if values is not None}
         summary, tensors = training.hosts.fit(
-            type(self).__name__, keys, arrays, rows=training.shape[0], columns=training.shape[1],
+            type(self).__name__, keys, arrays, rows=len(labels), columns=training.rows.shape[1],
             classes=list(map(str, range(classes))), penalizes_sum=self._penalizes_sum)
         self.summary_ = summary
         if self._chooses():

@@ -8,6 +8,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import tempfile
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -31,13 +32,18 @@ def is_alone(site: Any) -> bool:
     return site is None or (isinstance(site, Mapping) and not {"config", "sites", "meet"} & {*site})
 
 
+def _for_estimator(message: str) -> str:
+    return re.sub(r"(set|use a larger) shared\.objective\.l2( > 0)?", "use a stronger penalty",
+                  message)
+
+
 @contextlib.contextmanager
 def _site_of(given: Any, folder: str) -> Iterator[Site]:
     if isinstance(given, Site):
         yield given
     elif is_alone(given):
         alone = {"shared.topology.nodes": 1, "local.bind": f"ipc://@{folder}"}
-        arguments = {**(given or {}), "id": 0, "meet": f"{folder}/meet"}
+        arguments: Any = {**(given or {}), "id": 0, "meet": f"{folder}/meet"}
         with Site(**arguments | {"set": {**arguments.get("set", {}), **alone}}) as site:
             yield site
     elif isinstance(given, Mapping):
@@ -63,6 +69,14 @@ class Hosts:
         shared = self.call.links.about["shared"]
         self.call.must_agree |= {key: shared[key] for key in shared if key.startswith("shared.")}
         return self._site._preparing(self.call)
+
+    def pool(self, accept: list[str]) -> Any:
+        """For the checks between the hosts, while they prepare. None: there is only one."""
+        if self.size == 1:
+            return None
+        pool = self._site._pool(self.call, accept)
+        self.call.tells["sits_out"] = False
+        return pool
 
     def gather(self, value: Any) -> dict[int, Any]:
         return self.call.gather(value)
@@ -103,10 +117,10 @@ class Hosts:
         self.gather(None)  # no host may leave while the node of another one still needs it
         summary = json.loads((out / f"node-{site.id}/summary.json").read_text("utf-8"))
         if end["code"] != OK:
-            raise RuntimeError(summary.get("warning") or "the budget of shared.stop has ended "
-                               "before the optimum was reached")
+            raise RuntimeError(_for_estimator(summary.get("warning") or "the budget of shared.stop "
+                                              "has ended before the optimum was reached"))
         for text in dict.fromkeys(str(end["warnings"]).splitlines()):
-            log.warning("starling: %s", text.removeprefix("warning: "))
+            log.warning("starling: %s", _for_estimator(text.removeprefix("warning: ")))
         return summary, read_model(out / f"node-{site.id}")[1]
 
     def limits(self) -> tuple[int, int]:

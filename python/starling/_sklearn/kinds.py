@@ -59,6 +59,7 @@ class Classifier(ClassifierMixin, LinearModel):
     def _fit_labels(self, training: Training, y: Any, told: Mapping[int, Any]) -> None:
         self._agree_on_classes(training.hosts, y, told)
         labels, weights = np.searchsorted(self.classes_, y), training.weights
+        training.compare(labels, len(self.classes_))
         totals = training.hosts.add(np.bincount(labels, weights, len(self.classes_)))
         if self.class_weight is not None and totals.any():
             factors = self._class_factors(totals)
@@ -119,9 +120,12 @@ class Regressor(RegressorMixin, LinearModel):
 
     def _fit_labels(self, training: Training, y: Any, told: Mapping[int, Any]) -> None:
         weights = training.weights
+        training.compare(y, None if self._loss()[0] == "poisson" else 0)
         (total,) = training.hosts.add([len(y) if weights is None else weights.sum()])
-        coefficients, intercepts = self._run(training, y, weights, float(total))
-        self.coef_, self.intercept_ = coefficients, intercepts[0]
+        self.coef_, (self.intercept_,) = self._fit_numbers(training, y, float(total))
+
+    def _fit_numbers(self, training: Training, y: Any, total: float) -> tuple[Any, Any]:
+        return self._run(training, y, training.weights, total)
 
     def _labels_to_score(self, y: Any) -> tuple[Any, list[str]]:
         return self._numbers(y), []

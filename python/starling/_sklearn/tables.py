@@ -1,5 +1,6 @@
 """The columns of text and the categories in a table of pandas or polars."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -8,6 +9,7 @@ from sklearn.compose import ColumnTransformer
 from sklearn.preprocessing import OneHotEncoder
 
 from .._site.levels import note_new_levels
+from .differences import MOST_COMPARED
 
 _TYPES_WITH_LEVELS = ("object", "str", "category", "large_string", "dictionary",  # pandas
                       "String", "Categorical", "Enum")  # polars
@@ -29,6 +31,31 @@ def _values_of(table: Any, name: str) -> list[Any]:
     return list(column.to_list())
 
 
+def names_of(table: Any) -> list[str]:
+    """Of the columns; empty if they only count from 0, as those of an array do."""
+    names = list(map(str, getattr(table, "columns", ())))
+    for name, kind in zip(names, map(str, getattr(table, "dtypes", ()))):
+        if kind.lower().startswith(("date", "time", "duration", "period")):
+            raise ValueError(f"column {name!r} of X has the type {kind}; turn it into a number, or "
+                             "leave it out")
+    return [] if names == list(map(str, range(len(names)))) else names
+
+
+def parts_of(table: Any, rows: Any, levels: Mapping[str, Any]) -> tuple[Any, list[str], Any]:
+    """The columns with numbers, their names, and the values of each other column."""
+    names = [name for name in names_of(table) if name not in levels]
+    if not levels:
+        return rows, names or [f"x{j}" for j in range(min(rows.shape[1], MOST_COMPARED))], {}
+    return (np.asarray(table[names] if names else np.zeros((len(table), 0)), float), names,
+            {name: table[name].to_list() for name in levels})
+
+
+def _are_numbers(texts: Sequence[Any]) -> bool:
+    """Measurements, unlike codes such as 01 or 250."""
+    return (all(re.fullmatch(r"\s*[-+]?[\d.,]+\s*", str(text)) for text in texts)
+            and any(re.search(r"\d[.,]\d", str(text)) for text in texts))
+
+
 def own_levels(table: Any) -> tuple[dict[str, list[Any]], list[Any]]:
     """The levels of each such column, sorted, and their positions in each row."""
     names = [name for name in getattr(table, "columns", ()) if _has_levels(table[name])]
@@ -38,6 +65,10 @@ def own_levels(table: Any) -> tuple[dict[str, list[Any]], list[Any]]:
     for name in names:
         values = _values_of(table, name)
         levels[name] = in_order(set(values), f"column {name!r}")
+        if not str(table[name].dtype).lower().startswith(("cat", "enum")) and _are_numbers(
+                levels[name]):
+            raise ValueError(f"column {name!r} of X has numbers as text; convert it to numbers, or "
+                             "to a category if they are codes")
         places = {level: place for place, level in enumerate(levels[name])}
         codes.append(np.fromiter(map(places.__getitem__, values), np.float64, len(values)))
     return levels, codes
