@@ -94,8 +94,8 @@ inline SampleRows with_row_terms(SampleRows data) {
 }
 
 // Smaller values keep the exponential of a score near the counts.
-inline void make_counts(SampleRows& data) {
-  for (double& label : data.label) label = static_cast<int>(2 * label * label);
+inline void make_counts(SampleRows& data, bool above_zero = false) {
+  for (double& label : data.label) label = static_cast<int>(2 * label * label) + above_zero;
   for (double& value : data.value) value /= 4;
 }
 
@@ -135,8 +135,7 @@ inline std::vector<ObjectiveCase> objective_cases() {
       if (vectors) cases.push_back({name + "_given", &entry, "{}", sample_rows(1, 9, 0, false, 4)});
       continue;
     }
-    const bool is_binary = name == "logistic" || name == "squared_hinge";
-    const std::uint64_t classes = !entry.classifies ? 0 : is_binary ? 2 : 4;
+    const std::uint64_t classes = !entry.classifies ? 0 : entry.has_two_classes() ? 2 : 4;
     if (name == "cnn") {
       const std::string small = R"({"l2": 0.05, "layers": "convolution:2:3,max:2,dense:3"})";
       const std::string mean = R"({"layers":"average:2,convolution:3:3","activation":"gelu",)"
@@ -168,9 +167,7 @@ inline std::vector<ObjectiveCase> objective_cases() {
     cases.push_back({"mlp_linear", &entry, R"({"hidden":"","l2":0.01})", rows});
   }
   for (ObjectiveCase& one : cases) {
-    if (one.entry->counts) make_counts(one.data);
-    if (one.entry->name == "gamma")
-      for (double& label : one.data.label) label += 0.5;
+    if (one.entry->counts) make_counts(one.data, one.entry->name == "gamma");
     if (one.entry->survival) make_times(one.data);
   }
   return cases;

@@ -137,12 +137,12 @@ std::vector<ObjectiveCase> large_cases() {
     for (const bool sparse : {false, true}) {
       if (entry.data != DataUse::rows || entry.survival) continue;
       const std::string name(entry.name);
-      const std::uint64_t classes = !entry.classifies ? 0 : name == "logistic" ? 2 : 3;
+      const std::uint64_t classes = !entry.classifies ? 0 : entry.has_two_classes() ? 2 : 3;
       ObjectiveCase one{name, &entry, R"({"l2":0.01})", {}};
       one.data = sample_rows(entry.loss_curvature > 0 ? 9001 : 601, 100, classes, sparse, 1);
       if (entry.loss_curvature > 0 && sparse) one.data = with_row_terms(one.data);
       if (name == "softmax") one.data.offset.clear();  // it takes only weights
-      if (entry.counts) make_counts(one.data);
+      if (entry.counts) make_counts(one.data, name == "gamma");
       if (name == "mlp") one.config = R"({"hidden":"300,33","activation":"gelu"})";
       if (name == "cnn")
         one.config = R"({"layers":"convolution:8:3,average:2,convolution:17:3,dense:9",)"
@@ -227,9 +227,10 @@ TEST(EveryObjectiveWithRows, IsTheMeanOfItsSmallBatches) {
 }
 
 TEST(EveryHessian, IsTheChangeOfTheGradientAlsoInParts) {
-  constexpr double kStep = 1e-5;
   const Team team(3);
   for (const ObjectiveCase& one : large_cases()) {
+    const bool has_kink = one.name == "huber" || one.name == "squared_hinge";
+    const double step = has_kink ? 1e-7 : 1e-5;  // so that no row crosses it
     Objective f = one.make();
     if (!f.has_hessian()) continue;
     const std::size_t d = f.dimension();
@@ -237,7 +238,7 @@ TEST(EveryHessian, IsTheChangeOfTheGradientAlsoInParts) {
     std::vector<double> hessian(d * d), gradient(d), change(1 + d), product(1 + d);
     f.derivatives<double>({x.data(), nullptr, change.data(), gradient.data(), hessian.data()});
     product[0] = change[0];
-    for (const double side : {-kStep, kStep}) {
+    for (const double side : {-step, step}) {
       std::vector<double> moved = x;
       for (std::size_t k = 0; k < d; ++k) moved[k] += side * along[k];
       f.gradient(moved.data(), gradient.data());

@@ -234,8 +234,8 @@ TEST(Experiment, RefusesUnreadableTestDataBeforeTheRun) {
               std::string::npos)
         << refused(bad, "logistic");
   }
-  EXPECT_NE(refused(good, "least_squares").find("least_squares predicts no classes"),
-            std::string::npos);
+  EXPECT_EQ(refused(good, "least_squares"), "");
+  EXPECT_TRUE(refused(good, "matrix_factorization").contains("predicts no labels"));
 }
 
 TEST(Experiment, MiniBatchesNeedRows) {

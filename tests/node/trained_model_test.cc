@@ -122,9 +122,9 @@ TEST(TrainedModel, AStartFromAnotherKindOfModelIsRefused) {
             "shared.objective.start = \"m\": it is a model of least_squares, but this run trains "
             "logistic");
   EXPECT_EQ(refusal(Training("logistic", {"weight"}, {"no", "yes"}), 2),
-            "shared.objective.start = \"m\": it has no column \"age\"");
-  EXPECT_EQ(refusal(Training("logistic", {"age", "weight"}, {"no", "yes"}), 3),
-            "shared.objective.start = \"m\": it has 2 columns, but the data have 1");
+            "shared.objective.start = \"m\": it has none of the columns of the data, such as "
+            "\"age\"");
+  EXPECT_EQ(refusal(Training("logistic", {"age", "weight"}, {"no", "yes"}), 3), "accepted");
   EXPECT_EQ(refusal(Training("logistic", {"age"}, {"no", "maybe"}), 2),
             "shared.objective.start = \"m\": it has the classes [\"no\",\"maybe\"], but the data "
             "have [\"no\",\"yes\"]");

@@ -268,6 +268,7 @@ class Restarts(unittest.TestCase):
     def test_a_deleted_run_folder_gets_checkpoints_and_the_result_again(self):
         self.cluster.start().reach(1)
         folder = self.cluster.node_folder(0)
+        until(lambda: newest_checkpoint(folder), 60, "a checkpoint to lose", self.cluster.messages)
         self.cluster.out.rename(self.cluster.folder / "deleted")  # at once, unlike rmtree()
         until(lambda: newest_checkpoint(folder), 60, "a new checkpoint", self.cluster.messages)
         self.cluster.nodes[0].signal(signal.SIGINT)

@@ -177,7 +177,7 @@ class Predictions(unittest.TestCase):
         self.assertAlmostEqual(json.loads(self.apply("evaluate", "long.csv", "--json"))["rmse"],
                                np.sqrt(((table.y - right) ** 2).mean()), 11)
         with open(self.folder / "long.csv", "a", encoding="utf-8") as file:
-            file.write("1,unknown,1\n")
+            file.write("many,u,1\n")
         self.assertEqual(self.apply("predict", "long.csv", code=2), "")
 
     def test_long_matrices_whose_first_column_shows_late(self):

@@ -416,7 +416,7 @@ class Files(ThreeSites):
             again = starling.Fit.load(saved, trusted=True)
         pd.testing.assert_frame_equal(again.table, fit.table)
         pd.testing.assert_series_equal(again.predict(table), fit.predict(table))
-        with self.assertRaisesRegex(starling.Refused, "no site had the level 'never'"):
+        with self.assertRaisesRegex(starling.Refused, "not seen in 240 rows, such as 'never'"):
             fit.predict(table.assign(smoker="never"))
         with self.assertRaisesRegex(starling.Refused, "no column 'dose'"):
             fit.predict(table.drop(columns="dose"))

@@ -107,7 +107,8 @@ TrainedTable trained_table(const Model& model) {
     data.fill = fill->values;
     table.options.missing = "mean";
   }
-  table.options.counts = find_objective(model.objective)->counts;
+  const ObjectiveEntry* const objective = find_objective(model.objective);
+  table.options.counts = objective && objective->counts;
   try {
     read_row_fields(model, table.options);
     if (model.table.empty() && !model.needs_table) return table;
