@@ -26,15 +26,15 @@ from typing import Any
 import numpy as np
 
 from command import add_quick, header, note, parser_of
-from large import GAP, PATIENCE, apart, least_seconds, worker
+from large import GAP, apart, least_seconds, worker
 from large_peers import CORES
 from large_problems import PROBLEMS, Array, Problem, Rows, write_files
 from launcher.processes import output_of
 from launcher.project import find_program
 
 FOLDS = 5
-LOGISTIC = ("LogisticRegressionCV lbfgs 1", "LogisticRegressionCV lbfgs 2",
-            "LogisticRegressionCV newton-cg 2")  # the last word counts the jobs
+LOGISTIC = tuple(f"LogisticRegressionCV {solver} {jobs}"
+                 for jobs in (2, 1) for solver in ("newton-cg", "lbfgs"))
 CASES = {  # the problem, its penalties times the rows, and its peers
     "dense": (replace(PROBLEMS["dense"], columns=500), np.logspace(2, -2, 10), (*LOGISTIC, "glum")),
     "sparse": (replace(PROBLEMS["sparse"], count=50_000, columns=100_000), np.logspace(1, -2, 10),
@@ -126,7 +126,7 @@ def fastest_peer(given: Any, problem: Problem, penalties: Array, peers: tuple[st
             for tolerance in 10.0 ** -np.arange(4, 10):
                 seconds, penalty, model = process.submit(
                     fit_peer, peer, problem, given.seed, penalties, tolerance,
-                    PATIENCE * best[0] if best[0] < math.inf else 0).result()
+                    best[0] if best[0] < math.inf else 0).result()
                 gap = objective(model) / objective(ours[2]) - 1
                 note(f"  {peer}, {tolerance:.0e}: {seconds:.2f} s, penalty {penalty:.3g}, "
                      f"gap {gap:.0e}")

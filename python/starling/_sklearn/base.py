@@ -1,7 +1,6 @@
 """What all estimators do: agree with the other hosts, run a node, and apply its model."""
 
 import dataclasses
-import functools
 import numbers
 import secrets
 from collections.abc import Callable, Mapping
@@ -143,8 +142,11 @@ class LinearModel(BaseEstimator):
             if weights is None and any(has_weights for _, has_weights, *_ in told.values()):
                 weights = np.ones(len(y))
             arrays = arrays_of(rows) | ({} if folds is None else {"fold": folds})
-            compare = (functools.partial(compare_hosts, pool, *tables.parts_of(X, rows, levels))
-                       if pool else lambda *_: None)
+
+            def compare(labels: Any, classes: int | None) -> None:
+                if pool:
+                    compare_hosts(pool, *tables.parts_of(X, rows, levels), labels, classes)
+
             self._fit_labels(Training(hosts, arrays, count, weights, rows, compare), y,
                              {host: told[host][0] for host in told})
         return self
