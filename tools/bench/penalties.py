@@ -17,6 +17,7 @@ import pathlib
 import signal
 import sys
 import tempfile
+import threading
 import time
 import warnings
 from concurrent.futures.process import BrokenProcessPool
@@ -32,7 +33,7 @@ from large_problems import PROBLEMS, Array, Problem, Rows, write_files
 from launcher.processes import output_of
 from launcher.project import find_program
 
-FOLDS = 5
+FOLDS, LONGEST = 5, 600  # seconds of a peer
 LOGISTIC = tuple(f"LogisticRegressionCV {solver} {jobs}"
                  for jobs in (2, 1) for solver in ("newton-cg", "lbfgs"))
 CASES = {  # the problem, its penalties times the rows, and its peers
@@ -67,7 +68,9 @@ def fit_peer(peer: str, problem: Problem, seed: int, penalties: Array, tolerance
              limit: float) -> Fitted:
     import glum
     from joblib import Parallel, delayed
+    from joblib.externals.loky import get_reusable_executor
     from sklearn import linear_model
+    os.setpgid(0, 0)  # so that the limit also ends the processes of its jobs
     warnings.simplefilter("ignore")
     name, *words = peer.split()
     keys = {"cv": folds_of(problem.count), "max_iter": 10_000}
@@ -83,9 +86,11 @@ def fit_peer(peer: str, problem: Problem, seed: int, penalties: Array, tolerance
             tol=tolerance, scoring="neg_log_loss", **keys)
     rows = rows_of(problem, seed)
     Parallel(CORES)([delayed(linear_model.LassoCV)()] * 20)  # its processes start before the clock
-    signal.setitimer(signal.ITIMER_REAL, limit)
+    timer = threading.Timer(limit, os.killpg, (0, signal.SIGKILL))
+    timer.start()
     found = timed(model, *rows)
-    signal.setitimer(signal.ITIMER_REAL, 0)
+    timer.cancel()
+    get_reusable_executor().shutdown(kill_workers=True)
     return found
 
 
@@ -126,7 +131,7 @@ def fastest_peer(given: Any, problem: Problem, penalties: Array, peers: tuple[st
             for tolerance in 10.0 ** -np.arange(4, 10):
                 seconds, penalty, model = process.submit(
                     fit_peer, peer, problem, given.seed, penalties, tolerance,
-                    best[0] if best[0] < math.inf else 0).result()
+                    min(best[0], LONGEST)).result()
                 gap = objective(model) / objective(ours[2]) - 1
                 note(f"  {peer}, {tolerance:.0e}: {seconds:.2f} s, penalty {penalty:.3g}, "
                      f"gap {gap:.0e}")
