@@ -137,6 +137,16 @@ class Penalties(Case):
         self.assertEqual(cluster.summary(1)["penalty"]["l2"], expected.summary(1)["penalty"]["l2"])
         np.testing.assert_allclose(cluster.models()[1], expected.models()[1], atol=1e-4)
 
+    def test_the_survivors_of_a_death_choose_again(self):
+        self.write()
+        for kind in "lbfgs", "gossip_lbfgs":
+            settings = ["membership.on_death=drop", f"algorithm.kind={kind}", "objective.l2=0.5,2",
+                        f"objective.data={self.folder}/train-0.csv"]
+            done = run("starling-sim", "--executor", "network", "--nodes", 5,
+                       "--compute-time", "1s", "--faults", "at 4 node 0 kill",
+                       *(f"--set=shared.{key}" for key in settings))
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
     def test_mistakes_are_refused_before_the_fit(self):
         self.write()
         self.assertIn("test_data", self.fit({"local.test_data": None}, 2, l2=PENALTIES, folds=1))

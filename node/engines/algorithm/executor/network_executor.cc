@@ -27,6 +27,7 @@ NetworkExecutor<Real>::NetworkExecutor(const Settings& settings, const RunParame
       rule_(settings.mixing,
             [&objective](const Real* x) { return objective.gradient<Real>(x, nullptr); }),
       send_override_(make_send_override<Real>(settings, self)) {
+  if (settings.objective.chooses_penalty()) before_penalty_ = &parameters;
   if (!settings.synchrony.late_gradients()) return;
   // Nobody waits for a node that is alone, so it would only repeat its last gradient.
   SynchronySettings synchrony = settings.synchrony;
@@ -45,10 +46,12 @@ void NetworkExecutor<Real>::detach() {
   parcels_.reset();
 }
 
-// Uses the links and the rows of W of the current graph. A switch brings another graph.
+// Uses the links and the rows of W of the current graph. A switch brings another graph. The choice
+// of a penalty comes before any switch, and changes no edge.
 template <class Real>
 void NetworkExecutor<Real>::adopt(const RunParameters& parameters) {
-  if (adopted_) network_.rewiring.use(parameters.matrix.graph, context_->streams() - 1);
+  if (adopted_ && adopted_ != before_penalty_)
+    network_.rewiring.use(parameters.matrix.graph, context_->streams() - 1);
   adopted_ = &parameters;
   gossip_.adopt(parameters);
   std::vector<Link*> links;

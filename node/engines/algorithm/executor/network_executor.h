@@ -94,6 +94,7 @@ class NetworkExecutor final : public Executor<Real> {
   Gossip gossip_;
   const double objective_scale_;
   const RunParameters* adopted_ = nullptr;
+  const RunParameters* before_penalty_ = nullptr;  // null: the run does not choose one
   std::shared_ptr<const MixSetup<Real>> setup_;
 
   // A stream is active until all neighbors have its frames.
