@@ -38,6 +38,7 @@ struct SampleRows {
             nullptr,
             nullptr,
             nullptr,
+            nullptr,
             nullptr};
   }
 };

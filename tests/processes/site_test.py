@@ -398,6 +398,16 @@ class Files(ThreeSites):
         for table in description["all"], description["own"]:
             self.assertEqual({line["name"] for line in table["lines"]}, {"score", "died", "smoker"})
 
+    def test_python_and_the_command_fill_gaps_alike(self):
+        table = ALL[["age", "dose", "score"]].assign(dose=ALL.dose.mask(ALL.index % 7 == 0))
+        fit, folder = self.fit("score ~ age + dose", table, missing="mean"), scratch(self)
+        table.to_csv(folder / "new.csv", index=False)
+        done = run("starling", "predict", fit.folder / "model.safetensors", folder / "new.csv")
+        np.testing.assert_allclose(fit.predict(table), list(map(float, done.stdout.split())))
+        np.testing.assert_allclose(fit.predict(table), fit.predict(table.fillna(table.mean())),
+                                   rtol=0.01)
+        self.assertEqual(fit.evaluate(table)["rows"], len(table))
+
     def test_a_saved_fit_has_its_report_and_no_row(self):
         table = ALL.assign(dose=ALL.dose + 0.000123456, smoker=ALL.smoker + "<b>")
         fit = self.fit(f"died ~ smoker + {SPLINE} + doubled(dose)", table, "logistic",
