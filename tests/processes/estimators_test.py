@@ -414,7 +414,7 @@ class Processes(unittest.TestCase):
                               env=built_package.ENVIRONMENT, cwd=scratch(self), check=False,
                               capture_output=True, timeout=patience(120))
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertRegex(done.stdout, "^[23] workers")  # the scheduler places the blocks
+        self.assertIn("3 workers", done.stdout)
         self.assertLess(float(done.stdout.split()[-1]), 1e-6)
 
 
