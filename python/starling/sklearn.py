@@ -203,7 +203,12 @@ class HuberRegressor(Regressor):
 
 
 class _Deviance(Regressor):
-    alpha: _Strength
+    def __init__(self, alpha: _Strength = 1.0, *, l1_ratio: float = 0.0, fit_intercept: bool = True,
+                 standardize: bool = False, cv: Any = 5, site: _Place = None,
+                 accept: _Doubts = ()) -> None:
+        self.alpha, self.l1_ratio = alpha, l1_ratio
+        self.fit_intercept, self.standardize = fit_intercept, standardize
+        self.cv, self.site, self.accept = cv, site, accept
 
     def _power(self) -> float:
         raise NotImplementedError
@@ -227,26 +232,12 @@ class _Deviance(Regressor):
 class PoissonRegressor(_Deviance):
     """For counts. Minimizes half the mean deviance, plus the penalty of ElasticNet."""
 
-    def __init__(self, alpha: _Strength = 1.0, *, l1_ratio: float = 0.0, fit_intercept: bool = True,
-                 standardize: bool = False, cv: Any = 5, site: _Place = None,
-                 accept: _Doubts = ()) -> None:
-        self.alpha, self.l1_ratio = alpha, l1_ratio
-        self.fit_intercept, self.standardize = fit_intercept, standardize
-        self.cv, self.site, self.accept = cv, site, accept
-
     def _power(self) -> float:
         return 1
 
 
 class GammaRegressor(_Deviance):
     """As PoissonRegressor, for amounts above 0."""
-
-    def __init__(self, alpha: _Strength = 1.0, *, l1_ratio: float = 0.0, fit_intercept: bool = True,
-                 standardize: bool = False, cv: Any = 5, site: _Place = None,
-                 accept: _Doubts = ()) -> None:
-        self.alpha, self.l1_ratio = alpha, l1_ratio
-        self.fit_intercept, self.standardize = fit_intercept, standardize
-        self.cv, self.site, self.accept = cv, site, accept
 
     def _power(self) -> float:
         return 2
