@@ -33,7 +33,10 @@ jobs:
           - name: clang
             command: tools/install-deps --fuzz && CXX=clang++-22 tools/test release
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git
+      # The version of a cache includes its compressor, so zstd must be there before the restore.
+      - run: |
+          apt-get update
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git zstd
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tools/lint compares with a release
@@ -41,7 +44,7 @@ jobs:
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/ccache
           key: ccache-${{ matrix.name }}-${{ github.sha }}
