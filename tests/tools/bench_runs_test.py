@@ -114,6 +114,13 @@ class WithoutTorch(Runs):
                             "--target", 1.5)
         self.assertNotIn("over", row["pairwise"])
 
+    def test_thin(self):
+        require_network()
+        one, *several = self.table("thin", "--rows", 2000, "--columns", 20_000)
+        self.assertEqual((one["MB of all hosts"], len(several)), ("0", 2))
+        for row in several:
+            self.assertGreater(int(row["MB of all hosts"]), 0)
+
     def test_study(self):
         require_network()
         self.assertEqual(len(self.table("study", "--fits", 1, "--rows", 0, "--repeat", 1)), 1)

@@ -27,6 +27,7 @@ constexpr const char* kUsage =
   codec       the codec of slow_links=True: time per million values
   links       vectors over slow and distant links, beside raw TCP; needs root
   planned     a fit as `graph plan` says, beside standard graphs, on four networks; needs root
+  thin        a wide sparse fit on four hosts with thin uplinks, beside one host; needs root
   contacts    six hosts that meet only in changing pairs, on lines with loss; needs root
   design      a graph for measured links beside the standard graphs; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
@@ -59,7 +60,7 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
 const char* python_of(const std::string& command) {
   for (const char* name : {"rounds", "fit", "large", "cores", "neighbors", "headline", "study",
-                           "survival", "planned", "contacts", "choice"})
+                           "survival", "planned", "contacts", "choice", "thin"})
     if (command == name) return "/usr/bin/python3";
   return "python3";
 }
