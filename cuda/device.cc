@@ -80,6 +80,15 @@ std::uint32_t device_count(std::string& why_none) {
   return code == cudaSuccess ? static_cast<std::uint32_t>(count) : 0;
 }
 
+std::uint32_t float32_gain(int index) {
+  int ratio = 0;
+  if (cudaDeviceGetAttribute(&ratio, cudaDevAttrSingleToDoublePrecisionPerfRatio, index) ==
+      cudaSuccess)
+    return static_cast<std::uint32_t>(ratio);
+  cudaGetLastError();  // clears the error, so that the next launch does not report it
+  return 0;
+}
+
 struct Device::State {
   int index;
   cudaStream_t stream = nullptr;

@@ -26,6 +26,9 @@ void check(int code, const char* what);
 // Returns the number of devices. If it is 0, `why_none` states the reason.
 std::uint32_t device_count(std::string& why_none);
 
+// How many times faster this device computes in float32 than in float64. 0: it does not say.
+std::uint32_t float32_gain(int index);
+
 enum class Transpose : bool { no, yes };
 
 // Rounding of the factors in products of float matrices, which lets tensor cores multiply them.

@@ -314,3 +314,8 @@ extern "C" __attribute__((visibility("default"))) const starling_cuda_module* st
                                               starling::cuda::objective, starling::cuda::devices};
   return &module;
 }
+
+extern "C" __attribute__((visibility("default"))) std::uint32_t starling_cuda_float32_gain(
+    std::uint32_t device) {
+  return starling::cuda::float32_gain(static_cast<int>(device));
+}

@@ -27,6 +27,10 @@ typedef struct {
 typedef const starling_cuda_module* (*starling_cuda_entry)(void);
 #define STARLING_CUDA_ENTRY "starling_cuda"
 
+/* How many times faster this device computes in float32 than in float64. 0: it does not say. */
+typedef uint32_t (*starling_cuda_float32_gain_entry)(uint32_t device);
+#define STARLING_CUDA_FLOAT32_GAIN_ENTRY "starling_cuda_float32_gain"
+
 /* Pinned memory through which the values of a program pass to and from its GPU (staging.h).
  * Functions return NULL, or a text that says what has failed. It is valid until the next call. */
 typedef struct starling_stage starling_stage;

@@ -60,6 +60,11 @@ void check(int code, const char* what) {
 
 std::uint32_t device_count(std::string&) { return 1; }
 
+std::uint32_t float32_gain(int) {
+  const char* const gain = std::getenv("STARLING_TEST_FLOAT32_GAIN");
+  return gain ? static_cast<std::uint32_t>(std::stoul(gain)) : 2;
+}
+
 struct Device::State {
   HostStream stream;
   std::vector<std::function<void()>> recordings[kSlots];

@@ -295,12 +295,13 @@ void refusals(const starling_cuda_module& module) {
   report("vectors has no GPU twin", module.objective("vectors") ? 1 : 0, 0);
 }
 
-const starling_cuda_module& load(const char* path) {
+template <class Function>
+Function load(const char* path, const char* name) {
   void* const library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
   if (!library) throw std::runtime_error(dlerror());
-  const auto entry = reinterpret_cast<starling_cuda_entry>(dlsym(library, STARLING_CUDA_ENTRY));
-  if (!entry) throw std::runtime_error(std::string(path) + " has no " + STARLING_CUDA_ENTRY);
-  return *entry();
+  const auto entry = reinterpret_cast<Function>(dlsym(library, name));
+  if (!entry) throw std::runtime_error(std::string(path) + " has no " + name);
+  return entry;
 }
 
 // Returns the number of cases that it has compared. An empty `only` selects all.
@@ -339,7 +340,7 @@ int compare_cases(const starling_cuda_module& module, const std::string& only, b
 }
 
 int run(const char* path, const std::string& only, bool brief) {
-  const starling_cuda_module& module = load(path);
+  const starling_cuda_module& module = *load<starling_cuda_entry>(path, STARLING_CUDA_ENTRY)();
   char why[256];
   if (module.devices(why, sizeof why) == 0) {
     std::printf("SKIPPED: no device: %s\n", why);
@@ -354,6 +355,9 @@ int run(const char* path, const std::string& only, bool brief) {
                           sample_rows(64, 64, 8, false, 8)});
     sparse_batches_keep_their_digits(module);
     refusals(module);
+    const auto gain =
+        load<starling_cuda_float32_gain_entry>(path, STARLING_CUDA_FLOAT32_GAIN_ENTRY);
+    report("the device tells the speed of float64, as a share of float32", 1.0 / gain(0), 1);
   }
   std::printf("%d failed\n", failures);
   return failures > 0;

@@ -39,6 +39,7 @@ static const starling_objective_vtable* objective(const char* kind) {
 }
 static const starling_cuda_module module = {STARLING_OBJECTIVE_ABI, "", objective, devices};
 const starling_cuda_module* starling_cuda(void) { return &module; }
+uint32_t starling_cuda_float32_gain(uint32_t device) { return 2; }
 """
 
 
@@ -137,6 +138,23 @@ class Device(unittest.TestCase):
         network = {"shared.objective.kind": "mlp", "shared.objective.hidden": "500000"}
         network["shared.algorithm.step_size"] = 0.1
         self.refused(r"cuda:0 is out of memory: \d+ bytes requested, \d+ of \d+ free", **network)
+
+    def test_a_device_with_slow_float64_says_once_what_float32_gains(self):
+        self.add_fake_module(self.bin.parent / "lib")
+        own = {"local.data": self.config()["shared.objective.data"],
+               "shared.objective.accept": "same_rows"}
+        for gain, more, times in ((64, {}, 1), (64, own, 1), (2, {}, 0), (0, {}, 0),
+                                  (64, {"shared.precision": "float32"}, 0),
+                                  (64, {"shared.precision": "float64"}, 0)):
+            config = self.config(**more)
+            if more is own:
+                del config["shared.objective.data"], config["shared.objective.partition"]
+            variables = {"STARLING_BIN": str(self.bin), "STARLING_TEST_FLOAT32_GAIN": str(gain)}
+            with self.subTest(gain=gain, more=more), mock.patch.dict("os.environ", variables):
+                cluster = Cluster(self, config).start().finish(60)
+                log = (cluster.out / "node-1/log.txt").read_text("utf-8")
+                self.assertEqual(log.count("[slow_float64]"), times, log)
+                self.assertEqual(log.count("cuda:0 computes 64 times faster in float32"), times)
 
     # First each gradient on the device, then several local steps at once.
     def test_a_cluster_on_devices_gives_the_same_models_as_on_cpus_up_to_rounding(self):

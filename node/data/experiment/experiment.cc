@@ -132,6 +132,11 @@ std::string scale_hint(const Experiment& experiment, const ObjectiveSettings& ob
          ": try shared.objective.scale = \"standardize\"";
 }
 
+std::string device_of(const Config& config, const Experiment& experiment, std::uint32_t node) {
+  if (config.local.device != kDevicesInTurn) return config.local.device;
+  return device_for_turn(experiment.simulated ? node : turn_on_host(config, node));
+}
+
 // A plugin receives local.device and must support it or refuse it.
 const starling_objective_vtable& table_of(const Config& config, const ObjectiveEntry& objective) {
   if (!objective.vtable) return load_plugin(config.shared.objective.library);
@@ -294,6 +299,11 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   require_labels(config, experiment);
   if (const std::string hint = scale_hint(experiment, settings.objective); !hint.empty())
     experiment.data.notes.push_back(named_warning("unscaled_columns", hint));
+  if (!in_program && experiment.objective->vtable && config.local.device != "cpu" &&
+      is_default(config, "shared.precision"))
+    if (std::string slow = slow_float64_warning(device_of(config, experiment, self.value_or(0)));
+        !slow.empty())
+      experiment.data.notes.push_back(std::move(slow));
   require_test_file(config, experiment, self.value_or(0));
   experiment.start = start_model(settings.objective.start);
   if (experiment.start && experiment.start->objective.empty())
@@ -324,11 +334,6 @@ NoiseSource noise_source(const Experiment& experiment, std::uint64_t seed, std::
     RandomStream stream(seed, Purpose::privacy, node, static_cast<std::uint32_t>(draw));
     for (std::uint64_t& word : words) word = stream.bits();
   };
-}
-
-std::string device_of(const Config& config, const Experiment& experiment, std::uint32_t node) {
-  if (config.local.device != kDevicesInTurn) return config.local.device;
-  return device_for_turn(experiment.simulated ? node : turn_on_host(config, node));
 }
 
 std::unique_ptr<LocalObjective> objective_over(const Config& config, const Experiment& experiment,

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <filesystem>
+#include <format>
 #include <vector>
 
 #include "cuda/starling_cuda.h"
@@ -90,6 +91,21 @@ const starling_objective_vtable& objective_on_device(const std::string& device,
         key + "no such device; this host has " +
         (devices == 1 ? "only cuda:0" : "cuda:0 .. cuda:" + std::to_string(devices - 1)));
   return *table;
+}
+
+std::string slow_float64_warning(const std::string& device) {
+  constexpr std::uint32_t kLeastGain = 8;  // GPUs that are made for float64 have 2 or 3
+  std::uint32_t index = 0;
+  parse_device(device, index);
+  const std::uint32_t gain = reinterpret_cast<starling_cuda_float32_gain_entry>(
+      load_function(quoted_key(device), STARLING_CUDA_FLOAT32_GAIN_ENTRY))(index);
+  if (gain < kLeastGain) return "";
+  return named_warning(
+      "slow_float64",
+      std::format("cuda:{} computes {} times faster in float32 than in float64, the default. For "
+                  "up to that gain in each gradient, and fewer digits, set shared.precision = "
+                  "\"float32\" on all nodes; \"float64\" ends this warning",
+                  index, gain));
 }
 
 const starling_cuda_staging_table& cuda_staging() {

@@ -19,6 +19,10 @@ const starling_objective_vtable& objective_on_device(const std::string& device,
 // Errors  as above.
 std::string device_for_turn(std::uint32_t turn);
 
+// The warning for a device that is far slower in float64 than in float32, or an empty text.
+// Errors  as above.
+std::string slow_float64_warning(const std::string& device);
+
 // The functions of that library for programs with x on a GPU.
 // Errors  ConfigError if it is missing or too old.
 const starling_cuda_staging_table& cuda_staging();

@@ -24,7 +24,7 @@ struct CUgraphExec_st {
 
 namespace {
 
-constexpr int kComputeCapability = 8;
+constexpr int kComputeCapability = 8, kFloat32Gain = 2;
 
 thread_local cudaError_t last_error = cudaSuccess;
 thread_local bool capturing = false;
@@ -54,8 +54,10 @@ cudaError_t cudaGetDevice(int* device) {
 }
 
 cudaError_t cudaDeviceGetAttribute(int* value, cudaDeviceAttr attribute, int) {
-  require(attribute == cudaDevAttrComputeCapabilityMajor, "an unknown attribute of the device");
-  *value = kComputeCapability;
+  const bool asks_for_gain = attribute == cudaDevAttrSingleToDoublePrecisionPerfRatio;
+  require(asks_for_gain || attribute == cudaDevAttrComputeCapabilityMajor,
+          "an unknown attribute of the device");
+  *value = asks_for_gain ? kFloat32Gain : kComputeCapability;
   return cudaSuccess;
 }
 
