@@ -85,6 +85,9 @@ starling_find(zstd zstd.h libzstd-dev zstd)
 starling_find(zip zip.h libzip-dev zip)
 find_package(OpenSSL 3.0 QUIET COMPONENTS Crypto)
 starling_require(OpenSSL_FOUND "openssl/evp.h, 3.0 or newer" libssl-dev)
+if(STARLING_MANYLINUX)  # auditwheel expects it on each system, but slim images of Python lack it
+  set(EXPAT_USE_STATIC_LIBS ON)
+endif()
 find_package(EXPAT QUIET)
 starling_require(EXPAT_FOUND expat.h libexpat1-dev)
 

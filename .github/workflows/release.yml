@@ -65,6 +65,7 @@ jobs:
         include:
           - {runner: ubuntu-latest, image: "debian:12", options: ""}
           - {runner: ubuntu-latest, image: "ubuntu:22.04", options: --wheel}  # the oldest Python
+          - {runner: ubuntu-latest, image: "python:3.14-slim", options: --wheel}  # few libraries
           - {runner: ubuntu-24.04-arm, image: "ubuntu:22.04", options: --wheel}
     steps:
       - uses: actions/checkout@v5

@@ -162,6 +162,15 @@ class Installations(unittest.TestCase):
         self.assertLessEqual(int(needed[1]), 28, report)
         self.assertIn("manylinux_2_28_", self.wheel.name)
 
+    def test_the_wheel_needs_only_libraries_that_a_slim_image_of_python_has(self):
+        folder = scratch(self)
+        shutil.unpack_archive(self.wheel, folder, "zip")
+        files = [*folder.glob("starling/bin/*"), *folder.rglob("*.so*")]
+        needed = set(re.findall(r"Shared library: \[(.*)\]", output_of("readelf", "-d", *files)))
+        self.assertIn("libc.so.6", needed)
+        for name in needed - {file.name for file in files}:
+            self.assertRegex(name, r"^(ld-linux.*|lib(c|m|dl|rt|pthread|z|gcc_s|stdc\+\+))\.so")
+
     def test_the_wheel_runs_launches_and_takes_the_cuda_archive(self):
         venv, done = self.pip_install(self.wheel)
         self.assertEqual(done.returncode, 0, done.stderr)
