@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 4.4)
 # The one source of the version. tests/tools/version_test.py lists the files that repeat it.
-project(starling VERSION 0.7.0 LANGUAGES CXX
+project(starling VERSION 0.8.0 LANGUAGES CXX
         DESCRIPTION "Decentralized gossip consensus optimizer")
 
 option(STARLING_TESTS "Build the tests" ON)

@@ -49,7 +49,7 @@ spec:
       terminationGracePeriodSeconds: 40
       containers:
         - name: node
-          image: registry.example/starling:0.7.0
+          image: registry.example/starling:0.8.0
           command:
             - sh
             - -c

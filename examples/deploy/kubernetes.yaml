@@ -1,6 +1,6 @@
 # Four nodes, one per pod. Build the image with Containerfile. Replace registry.example by a
 # registry that your cluster can read, here and below. Then:
-#   podman push starling registry.example/starling:0.7.0
+#   podman push starling registry.example/starling:0.8.0
 #   starling keygen --nodes 4 --output keys
 #   kubectl create configmap starling --from-file=run.toml --from-file=keys/public_keys.toml
 #   kubectl create secret generic starling --from-file=keys
@@ -39,7 +39,7 @@ spec:
       terminationGracePeriodSeconds: 40
       containers:
         - name: node
-          image: registry.example/starling:0.7.0
+          image: registry.example/starling:0.8.0
           env:
             - name: STARLING_ID
               valueFrom:
