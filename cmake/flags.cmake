@@ -7,7 +7,7 @@ endif()
 if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
   message(FATAL_ERROR "Starling needs GCC ${oldest_GNU} or clang ${oldest_Clang}, but "
     "${CMAKE_CXX_COMPILER} has the version ${CMAKE_CXX_COMPILER_VERSION}. Set CXX to a newer "
-    "compiler, and remove ${CMAKE_BINARY_DIR}. See docs/reference/install.md.")
+    "compiler, and remove ${CMAKE_BINARY_DIR}. See docs/install.md.")
 endif()
 
 # By itself, clang would take the older C++ library of the system.

@@ -273,7 +273,7 @@ class Node:
 
         If the others still mix meanwhile, the x of this node is outdated, and it only receives.
         After `starling stop`, it gives the model on which the nodes have agreed.
-        Gossip in step has no such model, and raises Ended.
+        Synchronous gossip has no such model, and raises Ended.
         stats()["last_mean"] names the hosts that the result contains, and the missing ones.
 
         After SIGTERM, it waits for a quarter of local.notice. If the others have not finished by
@@ -864,10 +864,11 @@ def minimize(fun, x0, config=None, *, jac=True, bounds=None, smoothness=None, co
     bounds      as in SciPy: a pair (min, max) for each value, with None for no bound; one pair for
                 all values; or scipy.optimize.Bounds. Equal on all nodes. In the mode "contacts",
                 the bounds and x0 may differ.
-    smoothness  None: L-BFGS. A number: gradient steps of a fixed size, for a function with
-                |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
+    smoothness  None: L-BFGS. A number: gossip, for a function with
+                |grad f(x) - grad f(y)| <= smoothness |x - y|. Its target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
-    convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
+    convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex. With 0, the steps have a
+                fixed size; above 0, they are accelerated
     Others      as for Node
 
     Raises RuntimeError if the run diverges, or if the gradient does not belong to the function.

@@ -100,7 +100,7 @@ class ModelNode(Lead, Node):
         After SIGTERM, it waits for a quarter of local.notice. If the others still train then, this
         process leaves and warns, and keeps its own model.
 
-        Returns the exit code of starling-node: 0 for success. The optimizer no longer mixes.
+        Returns the exit code of `starling node`: 0 for success. The optimizer no longer mixes.
 
         Errors  Lost if the hosts cannot agree on a model. Refused if the model has changed without
                 any step of its optimizer. The model then stays as it is, and the run folder gets a
@@ -180,7 +180,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     overlap     mix while the next steps are computed; the result arrives `every` steps later
     fragments   as overlap, but the model is cut into this many parts, which take turns: one is
                 mixed after every `every / fragments` steps
-    slow_links  choose every, fragments and a codec for the way of mixing, unless they are given
+    slow_links  choose every, fragments and a codec for this mode, unless they are given
     weight      of this process in each mean, such as its share of the samples. "speed": where mixes
                 do not wait, the model moves as far as on the fastest host alone. None: the same,
                 but a slow host gets the weight 1 once its gradients show data of its own

@@ -1,4 +1,4 @@
-// docs/internals/contributing.md shows how to add an algorithm. CMake extracts its code into
+// CONTRIBUTING.md shows how to add an algorithm. CMake extracts its code into
 // lazy_dgd.cc.
 #include <gtest/gtest.h>
 

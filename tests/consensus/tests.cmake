@@ -16,9 +16,9 @@ starling_tests(consensus_tests MODULE consensus FOLDER consensus LABELS consensu
 starling_tests(lockstep_memory_test MODULE consensus FOLDER consensus LABELS consensus
   SOURCES lockstep_memory_test LIBRARIES starling::execution)
 
-# The algorithm that docs/internals/contributing.md adds step by step.
+# The algorithm that CONTRIBUTING.md adds step by step.
 set(example ${CMAKE_CURRENT_BINARY_DIR}/lazy_dgd.cc)
-set(page ${PROJECT_SOURCE_DIR}/docs/internals/contributing.md)
+set(page ${PROJECT_SOURCE_DIR}/CONTRIBUTING.md)
 add_custom_command(OUTPUT ${example}
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/consensus/code_of_page.py ${page} ${example}
   DEPENDS ${page} ${CMAKE_CURRENT_SOURCE_DIR}/consensus/code_of_page.py)

@@ -92,7 +92,7 @@ class OpenJob(Hosts):
 
     def test_the_lines_of_the_readme_train_one_model(self):
         readme = (ROOT / "README.md").read_text("utf-8")
-        lines, = re.findall(r"^```python\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
+        lines, = re.findall(r"(?ms)^```python\n(import starling.torch.*?)^```", readme)
 
         def host(door):
             model = network(seed=os.getpid())

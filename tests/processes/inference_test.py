@@ -10,7 +10,7 @@ import numpy as np
 import statsmodels.formula.api as smf
 from sklearn.linear_model import Lasso
 
-from harness import ROOT, scratch
+from harness import scratch
 from studies import Study, oracle, patients, thirds
 
 
@@ -169,15 +169,6 @@ class Output(Study):
                                    [expected.params.dose, *expected.conf_int().loc["dose"]],
                                    rtol=0.05)
         self.assertIn("node-0/model.safetensors", self.call("summary", self.out, code=1).stderr)
-
-    def test_the_manual_shows_the_table_of_its_example(self):
-        sites, folder = ROOT / "examples/sites", scratch(self)
-        for i, name in enumerate(("north", "south")):
-            (folder / f"{i}.csv").symlink_to(sites / f"{name}.csv")
-        self.call("sim", "--config", sites / "run.toml", "--out", folder / "out",
-                  "--set", f"local.data={folder}/{{id}}.csv")
-        table = self.call("summary", folder / "out/node-1/model.safetensors").stdout
-        self.assertIn(f"```text\n{table}```", (ROOT / "docs/examples.md").read_text("utf-8"))
 
 
 if __name__ == "__main__":

@@ -151,17 +151,17 @@ def verdict(settings):
         return "no"
 print(json.dumps({name: verdict(keys) for name, keys in json.loads(sys.argv[1]).items()}))
 """
-WAYS_OF_PROGRAMS = {"exact mean": {}, "gossip in step": {"shared.mixing.acceleration": "chebyshev"},
+WAYS_OF_PROGRAMS = {"tree": {}, "Chebyshev": {"shared.mixing.acceleration": "chebyshev"},
                     "pairwise": {"shared.synchrony.mode": "pairwise"}}
 
 
 class Mixing(unittest.TestCase):
-    """docs/mixing.md names hops and vectors for a ring of 8."""
+    """docs/method.md names rounds and vectors for a ring of 8."""
 
-    def expect_costs(self, heading: str, way: str, hops: int, bytes_of_all: int):
-        row = next(row for row in table(page("mixing.md"), heading)
+    def expect_costs(self, way: str, hops: int, bytes_of_all: int):
+        row = next(row for row in table(page("method.md"), "Choose a communication mode")
                    if row[0].lstrip("[").startswith(way))
-        printed = re.fullmatch(r"(\d+) hops?, ([\d.]+) vectors", row[3])
+        printed = re.fullmatch(r"(\d+) rounds?, ([\d.]+) vectors", row[3])
         self.assertEqual(hops, int(printed[1]))
         self.assertAlmostEqual(bytes_of_all / (8 * 8 * VALUES) / float(printed[2]), 1, delta=0.01)
 
@@ -174,7 +174,7 @@ class Mixing(unittest.TestCase):
 
     def test_the_costs_of_a_node_are_those_that_the_simulator_counts(self):
         ways = {"Chebyshev": ["acceleration=chebyshev"], "plain": ["acceleration=none"],
-                "relay": ["acceleration=relay"],
+                "tree": ["acceleration=relay"],
                 "robust": ["acceleration=none", "aggregator=centered_clipping"]}
         for way, keys in ways.items():
             with self.subTest(way):
@@ -183,15 +183,14 @@ class Mixing(unittest.TestCase):
                 done = run("starling-sim", "--config", ROOT / "configs/average.toml", "--json",
                            "--nodes", 8, *(f"--set=shared.{key}" for key in settings))
                 counted = json.loads(done.stdout)
-                self.expect_costs("In `starling node`: the algorithm decides", way,
-                                  counted["gossip_steps"], counted["bytes_sent"])
+                self.expect_costs(way, counted["gossip_steps"], counted["bytes_sent"])
 
     def test_the_costs_of_a_program_are_those_that_its_nodes_count(self):
-        for way in "exact mean", "gossip in step":
+        for way in "tree", "Chebyshev":
             with self.subTest(way):
                 ring = {"shared.topology.nodes": 8, "shared.topology.kind": "ring"}
                 counted = self.ask_program(ONE_MIX, ring | WAYS_OF_PROGRAMS[way])
-                self.expect_costs("In a program: three ways", way, counted[0]["gossip_steps"],
+                self.expect_costs(way, counted[0]["gossip_steps"],
                                   sum(node["bytes_sent"] for node in counted))
 
     def test_a_program_can_combine_what_the_table_says(self):

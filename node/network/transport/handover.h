@@ -10,7 +10,7 @@
 // A connection ends with the carrier from which it receives. If the other one ends earlier, frames
 // may still be on their way, and the peer will close the rest.
 //
-// Source    docs/internals/sealed_frames.md
+// Source    docs/internals/protocol.md
 
 #include <cstdint>
 #include <functional>

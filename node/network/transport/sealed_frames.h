@@ -5,7 +5,7 @@
 // Both ends count frames and bytes, so neither nonces nor new keys travel. A frame therefore opens
 // only at its own place in its own direction: any other frame has a wrong tag there.
 //
-// Source    docs/internals/sealed_frames.md; AES-256-GCM and ChaCha20-Poly1305 of OpenSSL.
+// Source    docs/internals/protocol.md; AES-256-GCM and ChaCha20-Poly1305 of OpenSSL.
 
 #include <array>
 #include <cstddef>
