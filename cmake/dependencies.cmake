@@ -86,10 +86,12 @@ starling_find(zip zip.h libzip-dev zip)
 find_package(OpenSSL 3.0 QUIET COMPONENTS Crypto)
 starling_require(OpenSSL_FOUND "openssl/evp.h, 3.0 or newer" libssl-dev)
 if(STARLING_MANYLINUX)  # auditwheel expects it on each system, but slim images of Python lack it
-  set(EXPAT_USE_STATIC_LIBS ON)
+  starling_find(expat expat.h libexpat1-dev libexpat.a)
+  add_library(EXPAT::EXPAT ALIAS starling::expat)
+else()
+  find_package(EXPAT QUIET)
+  starling_require(EXPAT_FOUND expat.h libexpat1-dev)
 endif()
-find_package(EXPAT QUIET)
-starling_require(EXPAT_FOUND expat.h libexpat1-dev)
 
 starling_find(zmq zmq.h libzmq3-dev zmq)
 if(STARLING_MANYLINUX)  # the CMake file of cppzmq would add all of /usr/include
