@@ -226,6 +226,11 @@ class SlowNodes(unittest.TestCase):
              "gradient_age": {"mean": ages.get(node, 0) / 2, "max": ages.get(node, 0)}}
             for node, time in enumerate(seconds)]}
 
+    def test_no_advice_leads_away_from_a_second_order_method(self):
+        for algorithm in "newton", "lbfgs", "gossip_newton", "gossip_lbfgs":
+            summary = self.summary([5, 5, 5, 50]) | {"algorithm": algorithm}
+            self.assertIsNone(slow_nodes.advice(summary, {}))
+
     def test_the_advice_names_the_node_the_lost_time_and_the_setting(self):
         advice = slow_nodes.advice(self.summary([5, 5, 5, 50]), {})
         for part in ("node 3 ", " 10 times", " 45 s", 'shared.synchrony.mode = "auto"'):

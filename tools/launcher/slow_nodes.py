@@ -5,6 +5,8 @@ import statistics
 from launcher.display import number
 
 SHOWN = 3  # nodes with old gradients
+# With stale gradients, these would give way to an algorithm that needs far more steps.
+NEED_FRESH_GRADIENTS = ("newton", "lbfgs", "gossip_newton", "gossip_lbfgs")
 
 
 def _slowest(summary: dict) -> tuple[int, float, float] | None:
@@ -48,7 +50,7 @@ def advice(summary: dict, config: dict) -> str | None:
     """What to change if one node has cost the run much time."""
     found = _slowest(summary)
     mode = config.get("shared", {}).get("synchrony", {}).get("mode", "bsp")
-    if mode != "bsp" or not found:
+    if mode != "bsp" or not found or summary.get("algorithm") in NEED_FRESH_GRADIENTS:
         return None
     node, times, lost = found
     if lost < max(1, 0.2 * (summary.get("wall_seconds") or 0)):
