@@ -14,10 +14,11 @@ starling_module(cluster IN network USES transport config shares
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::zstd)
 
 starling_module(data EXCEPT experiment USES cli objectives
-  LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip starling::csv
+  LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip
   nlohmann_json::nlohmann_json starling::xxhash)
+target_link_libraries(starling_data PUBLIC starling::csv)  # records.h includes it
 starling_module(experiment IN data USES data config shares
-  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::csv ${CMAKE_DL_LIBS})
+  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash ${CMAKE_DL_LIBS})
 
 starling_module(status SMALL IN runtime USES files
   LIBRARIES nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS})
@@ -50,7 +51,7 @@ endforeach()
 add_executable(starling_node_program main.cc run_node.cc studies/site_report.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)
 starling_compile(starling_node_program SMALL)
-target_link_libraries(starling_node_program PRIVATE ${engine_libraries})
+target_link_libraries(starling_node_program PRIVATE ${engine_libraries} spdlog::spdlog)
 
 # libstarling.so exports the functions of include/starling/starling.h, and a few for Python.
 add_library(starling_library SHARED library.cc device_library.cc studies/site_library.cc
@@ -62,7 +63,7 @@ set_source_files_properties(studies/site_library.cc studies/site_fit.cc studies/
 target_include_directories(starling_library PUBLIC
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 target_link_libraries(starling_library PRIVATE ${engine_libraries} nlohmann_json::nlohmann_json
-  starling::xxhash)
+  starling::xxhash spdlog::spdlog)
 target_link_options(starling_library PRIVATE -Wl,--wrap=__cxa_atexit -Wl,-z,nodelete
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/library.map)
 target_compile_definitions(starling_library PRIVATE STARLING_VERSION="${PROJECT_VERSION}")
