@@ -181,6 +181,11 @@ class Packages(unittest.TestCase):
         self.assertIn("libzmq", needs)
         self.assertNotIn("libxxhash", needs)
 
+    def test_no_program_needs_a_newer_libgcc_than_that_of_rhel_8(self):
+        files = [*self.root.glob("usr/bin/*"), *self.root.glob("usr/lib/*.so")]
+        versions = re.findall(r"Name: GCC_(\d+)", output_of("readelf", "--version-info", *files))
+        self.assertLessEqual(max(map(int, versions)), 7)
+
     def test_the_scripts_run_with_the_python_that_is_named(self):
         starling = self.root / "usr/bin/starling"
         words = output_of(starling, "run", "-h", STARLING_PYTHON="/bin/echo").split()
