@@ -44,8 +44,8 @@ def fit(programs: pathlib.Path, files: list[pathlib.Path], mbits: int, columns: 
         sent = []
         for host in hosts:
             with host.visit():
-                link, = json.loads(output_of(["ip", "-json", "-stats", "link", "show", host.device]))
-            sent.append(link["stats64"]["tx"]["bytes"])
+                links = output_of(["ip", "-json", "-stats", "link", "show", host.device])
+            sent.append(json.loads(links)[0]["stats64"]["tx"]["bytes"])
         summary = json.loads((out / "node-0/summary.json").read_text("utf-8"))
     return seconds, sent, summary["objective"]
 
