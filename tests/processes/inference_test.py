@@ -10,7 +10,6 @@ import numpy as np
 import statsmodels.formula.api as smf
 from sklearn.linear_model import Lasso
 
-from harness import scratch
 from studies import Study, oracle, patients, thirds
 
 
