@@ -26,6 +26,7 @@ install(TARGETS ${programs} starling_web RUNTIME_DEPENDENCY_SET programs
   RUNTIME DESTINATION bin COMPONENT runtime LIBRARY DESTINATION lib COMPONENT runtime)
 install(RUNTIME_DEPENDENCY_SET programs
   PRE_EXCLUDE_REGEXES "^lib(c|m|dl|rt|pthread|resolv)\\.so" "^ld-linux"
+  POST_EXCLUDE_REGEXES "/starling/gcc/lib/"  # of tools/install-deps; those of the system suffice
   LIBRARY DESTINATION lib/starling COMPONENT libraries EXCLUDE_FROM_ALL)
 install(CODE "
   execute_process(COMMAND ${PROJECT_SOURCE_DIR}/cmake/licenses.sh ${PROJECT_BINARY_DIR}
