@@ -156,9 +156,9 @@ class Packages(unittest.TestCase):
         folder = scratch(self)
         (folder / "robot.cc").write_text(PROGRAM, "utf-8")
         (folder / "CMakeLists.txt").write_text(PROJECT, "utf-8")
-        prefix = self.root / "usr"
-        output_of("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", folder=folder)
-        output_of("cmake", "--build", "build", folder=folder)
+        prefix, cmake = self.root / "usr", shutil.which("cmake")
+        output_of(cmake, "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", folder=folder)
+        output_of(cmake, "--build", "build", folder=folder)
         output_of("build/robot", folder=folder)
         self.assertIn("[libstarling.so.0]", output_of("readelf", "-d", folder / "build/robot"))
         flags = output_of("pkg-config", "--cflags", "--libs", "starling",
