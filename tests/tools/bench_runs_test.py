@@ -114,6 +114,16 @@ class WithoutTorch(Runs):
                             "--target", 1.5)
         self.assertNotIn("over", row["pairwise"])
 
+    def test_planned(self):
+        require_network()
+        (row,) = self.table("planned", "--columns", 200, "--networks", "equal")
+        self.assertGreater(float(row["planned"]), 0)
+
+    def test_contacts(self):
+        require_network()
+        (row,) = self.table("contacts", "--apart", 1)
+        self.assertLess(abs(float(row["from the optimum"])), 1e-8)
+
     def test_thin(self):
         require_network()
         one, *several = self.table("thin", "--rows", 2000, "--columns", 20_000)
@@ -199,6 +209,11 @@ class WithTorch(Runs):
         self.folder = scratch(self)
         self.text = self.folder / "text.txt"
         self.text.write_bytes(b"abcdefgh" * 20_000)
+
+    def test_penalties(self):
+        rows = self.table("penalties", "--quick", "--no-peers", "--repeats", 1,
+                          "--python", torch_python())
+        self.assertEqual([row["problem"] for row in rows], ["dense", "sparse", "lasso"])
 
     def language(self, *options):
         require_network()

@@ -60,7 +60,7 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
 const char* python_of(const std::string& command) {
   for (const char* name : {"rounds", "fit", "large", "cores", "neighbors", "headline", "study",
-                           "survival", "planned", "contacts", "choice", "thin"})
+                           "survival", "planned", "contacts", "choice", "thin", "penalties"})
     if (command == name) return "/usr/bin/python3";
   return "python3";
 }
