@@ -41,7 +41,7 @@ else()
   # The libstdc++ of a host is often older than the compiler, and Python may have loaded it first.
   # So each program and library contains its own, and exports nothing of it.
   add_link_options(-static-libstdc++ LINKER:--exclude-libs,libstdc++.a)
-  # So is its libgcc_s, which lacks the conversions of bfloat16. The archive comes first, and only
+  # An older libgcc_s lacks the conversions of bfloat16. So the static libgcc comes first, and only
   # the unwinder stays shared.
   string(APPEND CMAKE_CXX_STANDARD_LIBRARIES " -lgcc")
 endif()

@@ -180,7 +180,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     overlap     mix while the next steps are computed; the result arrives `every` steps later
     fragments   as overlap, but the model is cut into this many parts, which take turns: one is
                 mixed after every `every / fragments` steps
-    slow_links  choose every, fragments and a codec for this mode, unless they are given
+    slow_links  choose every, fragments and a codec that suit the settings, unless they are given
     weight      of this process in each mean, such as its share of the samples. "speed": where mixes
                 do not wait, the model moves as far as on the fastest host alone. None: the same,
                 but a slow host gets the weight 1 once its gradients show data of its own

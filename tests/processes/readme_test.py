@@ -9,14 +9,37 @@ import subprocess
 import tomllib
 import unittest
 
+import oracles
 from harness import ROOT, label, patience, programs, scratch
 from launcher import quickstart, results
 from torch_environment import torch_python
 
 README = (ROOT / "README.md").read_text("utf-8")
 QUICKSTART = "configs/quickstart.toml"
-NOT_RUN = ("tools/", "export ", "python3 -m venv")  # these install, build or start all tests
+# These install, build or start all tests.
+NOT_RUN = ("tools/quickstart", "tools/test", "tools/build", "export PATH=", "python3 -m venv")
 LOOPBACK = "export STARLING_LOCAL_BIND='tcp://127.0.0.1:*'"
+SITES_SUMMARY = """\
+model          logistic
+label          readmitted
+event          yes
+rows           240
+events         81
+sites          2
+deviance       283.0853
+null deviance  306.8944
+residual df    235
+aic            293.0853
+errors         model
+reference      smoker[never]
+
+term              estimate  std. error      z   p-value  odds ratio  95 % from      to
+intercept         -3.33673    0.730597  -4.57  4.94e-06     0.03555   0.008492  0.1489
+age              0.0293904  0.00973141   3.02   0.00253        1.03       1.01    1.05
+smoker[current]    1.24393    0.339048   3.67  0.000244       3.469      1.785   6.743
+smoker[former]    0.547074    0.363212   1.51     0.132       1.728     0.8481   3.522
+days              0.043932   0.0360718   1.22     0.223       1.045     0.9736   1.121
+"""
 
 
 def blocks(language: str, text: str) -> list[str]:
@@ -101,6 +124,21 @@ class Readme(unittest.TestCase):
         patients = (self.folder / "sites/new.csv").read_text("utf-8").splitlines()[1:]
         self.assertEqual(len(predictions), len(patients))
         self.assertLessEqual(set(predictions), {"yes", "no"})
+        north, south = sorted(self.folder.glob("sites/runs/readmission/node-*/model.safetensors"))
+        self.assertEqual(oracles.read_model(north), oracles.read_model(south))
+        self.assertEqual(self.shell(f"starling summary {south}").stdout, SITES_SUMMARY)
+
+    def test_the_quickstart_reaches_its_optimum_on_a_star_and_after_a_kill(self):
+        run = f"starling run --config {QUICKSTART}"
+        automatic = self.shell(f"{run} --set shared.algorithm.kind=auto"
+                               " --set shared.topology.kind=star")
+        killed = self.shell(f"{run} --nodes 4 --kill 3@100 --restart 3@300")
+        for done in automatic, killed:
+            self.assertEqual(rows(done.stdout)["status"], "converged")
+            self.assertLess(abs(float(rows(done.stdout)["gap f(mean) - f*"])), 1e-10)
+        self.assertIn("(auto: ", rows(automatic.stdout)["algorithm"])
+        self.assertIn("node 3: killed", killed.stderr)
+        self.assertRegex(rows(killed.stdout)["nodes"], "^4 of 4")
 
     def test_the_settings_of_each_communication_mode_run(self):
         table = (ROOT / "docs/method.md").read_text("utf-8").split("\n| mode |")[1].split("\n\n")[0]
