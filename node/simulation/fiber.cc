@@ -44,7 +44,7 @@ void exchange(Handled& handled) {
   handled = before;
 }
 
-Fiber* current = nullptr;  // fibers run in one thread
+std::atomic<Fiber*> current = nullptr;  // fibers run in one thread
 std::atomic<std::uint64_t> turns_so_far{0};
 
 }  // namespace
@@ -130,7 +130,7 @@ Fiber::Fiber(std::function<void()> body)
 
 Fiber::~Fiber() = default;
 
-void Fiber::enter() { current->run(); }
+void Fiber::enter() { current.load()->run(); }
 
 void Fiber::run() {
   context_->arrived();
@@ -145,14 +145,16 @@ void Fiber::run() {
 
 std::uint64_t Fiber::turns() { return turns_so_far.load(std::memory_order_relaxed); }
 
+bool Fiber::is_in_a_turn() { return current != nullptr; }
+
 void Fiber::resume() {
   turns_so_far.store(turns() + 1, std::memory_order_relaxed);
-  Fiber* const before = std::exchange(current, this);
+  Fiber* const before = current.exchange(this);
   context_->go_in();
   current = before;
   if (error_) std::rethrow_exception(std::exchange(error_, nullptr));
 }
 
-void Fiber::suspend() { current->context_->go_out(false); }
+void Fiber::suspend() { current.load()->context_->go_out(false); }
 
 }  // namespace starling::simulation

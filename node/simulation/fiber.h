@@ -28,8 +28,10 @@ class Fiber {
   // Called on a fiber: returns to the caller of resume().
   static void suspend();
   bool done() const { return done_; }
-  // The calls of resume() so far, of all fibers. A signal handler may ask.
+  // The calls of resume() so far, of all fibers, and whether one of them has not returned. A signal
+  // handler may ask.
   static std::uint64_t turns();
+  static bool is_in_a_turn();
 
  private:
   struct Context;

@@ -548,6 +548,10 @@ foreach(seed 200723382 200729251)  # these are close to divergence
   set_tests_properties(simulation.soak_${seed} PROPERTIES LABELS simulation
     WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 endforeach()
+# The folds of a wide model keep lockstep busy for longer than a node may compute.
+add_test(NAME simulation.soak_of_wide_folds COMMAND starling-sim --soak 60 --seeds 954848403)
+set_tests_properties(simulation.soak_of_wide_folds PROPERTIES LABELS slow
+  WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 60 --seeds 41..1500)
 add_test(NAME simulation.soak_shrinks_a_finding
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 1..600 --first-failure) ||

@@ -16,11 +16,14 @@ namespace starling::tools {
 namespace {
 
 constexpr int kSecondsBetweenLooks = 20;
+// Lockstep runs all nodes and all folds of a wide model without a turn.
+constexpr int kLooksBetweenTurns = 30;
 constexpr std::array kGuardedSignals{SIGVTALRM, SIGSEGV, SIGBUS, SIGFPE, SIGABRT};
 
 struct Guarded {
   std::string seed;  // the start of a message
   std::uint64_t turns = 0;
+  int looks = 0;  // since the last turn
   std::array<struct sigaction, kGuardedSignals.size()> earlier{};
 } guarded;
 
@@ -43,7 +46,8 @@ void on_guarded_signal(int number) {
     return;
   }
   const std::uint64_t turns = simulation::Fiber::turns();
-  if (std::exchange(guarded.turns, turns) != turns) return;
+  guarded.looks = std::exchange(guarded.turns, turns) == turns ? guarded.looks + 1 : 0;
+  if (guarded.looks < (simulation::Fiber::is_in_a_turn() ? 1 : kLooksBetweenTurns)) return;
   say_of_seed("computes without end\n");
   _exit(exit_code(ExitCode::failed));
 }
@@ -58,6 +62,7 @@ void look_every(int seconds) {
 SeedGuard::SeedGuard(std::uint64_t seed) {
   guarded.seed = "starling-sim: seed " + std::to_string(seed) + " ";
   guarded.turns = simulation::Fiber::turns();
+  guarded.looks = 0;
   struct sigaction action {};
   action.sa_handler = on_guarded_signal;
   action.sa_flags = SA_RESTART;
