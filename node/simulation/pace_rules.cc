@@ -46,8 +46,11 @@ bool hit_only(const FaultPlan& plan, NodeId node) {
 // The pauses of a node that flaps double, so it is lost about six times in 100 s. Each loss costs
 // the time to notice it, a grace, two steps and two gradients. A repair edge may take one grace per
 // node.
+//
+// adopted_s  by how much the rows of the lost node have lengthened a gradient, and so a step. That
+//            may excuse all of the 100 s, so it counts only if the views were few.
 void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config& config,
-                      SimVerdict& verdict) {
+                      double adopted_s, SimVerdict& verdict) {
   constexpr double kLosses = 8, kLongest_s = 120;
   constexpr std::size_t kFaultsOfAFlapper = 12;
   if (plan.faults.size() < kFaultsOfAFlapper || plan.last_s() > kLongest_s || end.configured < 3 ||
@@ -63,8 +66,10 @@ void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config&
     };
     if (std::ranges::any_of(end.views, begins)) lost_s += std::max(to_s - from_s - usual_s, 0.0);
   }
-  if (lost_s > kLosses * (notice_s + grace_s + 2 * (usual_s + plan.speeds.gradient_s)) +
-                   end.configured * grace_s)
+  if (static_cast<double>(end.views.size()) > 2 * kLosses) adopted_s = 0;
+  const double step_s = usual_s + adopted_s, gradient_s = plan.speeds.gradient_s + adopted_s;
+  if (lost_s >
+      kLosses * (notice_s + grace_s + 2 * (step_s + gradient_s)) + end.configured * grace_s)
     verdict.violations.push_back("standstill: node " + std::to_string(plan.faults[0].node) +
                                  " alone has stopped " + name_of(end) + " for " +
                                  std::to_string(lost_s) + " s");
@@ -126,9 +131,13 @@ void judge_steps(const SimOutcome& outcome, const Config& config, SimVerdict& ve
 
 void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                 bool spares_one, SimVerdict& verdict) {
+  double most_rows = 1;
+  for (const SimEnding& end : outcome.nodes)
+    most_rows = std::max(most_rows, end.most_relative_rows);
+  const double adopted_s = (most_rows - 1) * plan.speeds.gradient_s;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
-      if (spares_one) judge_standstill(end, plan, config, verdict);
+      if (spares_one) judge_standstill(end, plan, config, adopted_s, verdict);
       judge_waits(end, plan, verdict);
     }
   judge_farewell(outcome, plan, config, verdict);

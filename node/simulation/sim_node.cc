@@ -57,9 +57,11 @@ void SimNode::live() {
     participant_setup.events = this;
     const std::shared_ptr<const MovingRows> adoption = participant_setup.adoption;
     const auto relative_rows = [&] {
-      return adoption
-                 ? static_cast<double>(adoption->rows().size()) / experiment_.samples[options_.self]
-                 : 1.0;
+      if (!adoption) return 1.0;
+      const double rows =
+          static_cast<double>(adoption->rows().size()) / experiment_.samples[options_.self];
+      ending_.most_relative_rows = std::max(ending_.most_relative_rows, rows);
+      return rows;
     };
     ClusterState cluster_state(experiment_.graph, experiment_.removed);
     Network network(std::move(network_setup), cluster_state, transport_);

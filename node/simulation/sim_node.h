@@ -96,6 +96,7 @@ struct SimEnding {
   std::vector<SimView> views;                            // all that this node began
   std::shared_ptr<const Growth> growth;                  // with kGrown
   std::vector<std::uint64_t> rows;  // of the last view, if rows can move (adoption.h)
+  double most_relative_rows = 1;    // in any gradient, over its own; the time grows with them
   struct Step {
     double at_s = 0;
     std::uint64_t step = 0;

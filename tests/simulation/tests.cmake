@@ -37,6 +37,11 @@ simulation_seeds(rewires rewires 1..20 NODES 3..7 BUG repair_edge_of_a_switch_no
 simulation_seeds(rewires_of_unequal_rows rewires 1..3 NODES 3..7 CONFIG sums
   SET --set shared.algorithm.kind=auto --set shared.topology.weights=fdla
       --set shared.objective.partition=sizes:powerlaw --set shared.objective.l2=0.01)
+# A node with few rows adopts many from the one that flaps, so each loss takes long.
+simulation_seeds(flaps_of_unequal_rows flaps 9..13 NODES 7..7 CONFIG sums
+  SET --set shared.algorithm.kind=mudag --set shared.algorithm.batch=8 --set shared.stop.steps=60
+      --set shared.objective.partition=sizes:powerlaw --set shared.objective.l2=0.5
+      --set shared.stop.gradient_norm=1e-3)
 simulation_seeds(rewires_of_programs rewires 1..5 NODES 3..7 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
 # A node learns of a death in the same moment as of the result of the vote for a switch.
