@@ -75,6 +75,10 @@ class Coding(Study):
             with self.subTest(column=column):
                 self.expect(column, changed(column, change))
 
+    def test_a_refusal_says_why_two_levels_look_like_one(self):
+        told = self.fit(changed("sex", lambda v: v.replace("F", "W")), code=2, **LOGISTIC)
+        self.assertIn('"W" on node 2, where others have "F". No site has both', told)
+
     def test_two_sites_of_four(self):
         self.expect("diabetes", changed("diabetes", lambda v: v + 1, (0, 1), 4),
                     nodes="each of the nodes 0, 1, 2, 3")

@@ -342,7 +342,8 @@ class Comparison {
           return add(other_codes(title,
                                  "has " + double_quoted(variable.levels[mine]) + here_ +
                                      ", where others have " +
-                                     double_quoted(variable.levels[theirs]),
+                                     double_quoted(variable.levels[theirs]) +
+                                     ". No site has both, so they may be one level",
                                  varied == site_.others.size(), 2 * (allies + 1) > either + 1));
       }
   }
