@@ -120,14 +120,23 @@ class Penalties(Case):
                      for folds in (1, 5))
         self.assertLess(five, 1.5 * one)
 
-    def test_a_node_dies_and_returns_during_the_choice(self):
+    def long_choice(self, penalties):
         np.save(self.folder / "x.npy", RANDOM.normal(size=(4000, 300)))
         np.save(self.folder / "y.npy", np.load(self.folder / "x.npy")[:, :4].argmax(axis=1))
-        config = {"shared.topology.nodes": 3, "shared.membership.on_death": "wait",
-                  "shared.objective.kind": "softmax",
-                  "shared.objective.data": f"{self.folder}/x.npy",
-                  "shared.objective.labels": f"{self.folder}/y.npy",
-                  "shared.objective.l2": np.logspace(0, -3, 25).tolist()}
+        return {"shared.topology.nodes": 3, "shared.membership.on_death": "wait",
+                "shared.objective.kind": "softmax",
+                "shared.objective.data": f"{self.folder}/x.npy",
+                "shared.objective.labels": f"{self.folder}/y.npy",
+                "shared.objective.l2": penalties.tolist()}
+
+    def test_the_status_counts_the_penalties(self):
+        cluster = Cluster(self, self.long_choice(np.arange(1, 1000) / 1000)).start()
+        until(lambda: cluster.nodes[1].progress().get("penalties", 0) > 0, 60, "the choice runs")
+        self.assertRegex(run("starling", "status", cluster.out, "--id", 1).stdout,
+                         r"at step 0, 3 of 3 nodes, penalties compared: [1-9]")
+
+    def test_a_node_dies_and_returns_during_the_choice(self):
+        config = self.long_choice(np.logspace(0, -3, 25))
         expected = Cluster(self, config, "calm").start().finish(code=0)
         cluster = Cluster(self, config).start()
         until(lambda: cluster.nodes[1].progress().get("penalties", 0) > 0, 60, "the choice runs")

@@ -186,6 +186,13 @@ class Shown(unittest.TestCase):
         display.finish()
         self.assertEqual(stream.getvalue(), shown + "\x1b[3F\x1b[J")
 
+    def test_a_terminal_counts_the_penalties_of_a_cross_validation(self):
+        stream = Terminal()
+        display = Display(10, stream=stream)
+        display._shown_at = 0
+        display.show(watch(['print(\'{"step": 0, "penalties": 7}\')'], Limits())[0])
+        self.assertRegex(stream.getvalue().splitlines()[-1], r"^penalties compared: 7, \d+ s$")
+
     def test_a_node_that_waits_names_its_neighbor_after_a_second(self):
         report = {"step": 5, "waiting_for": 1}
         node = types.SimpleNamespace(

@@ -6,6 +6,7 @@ import select
 import shutil
 import sys
 import time
+from typing import Any
 
 from launcher.nodes import Node, names
 
@@ -18,6 +19,11 @@ def number(value, digits: int = 3) -> str:
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         return "-"
     return f"{value:.{digits}g}"
+
+
+def _newest(nodes: list[Node]) -> dict[str, Any]:
+    reports = [node.progress for node in nodes]
+    return max(reports, key=lambda report: report.get("step", 0), default={})
 
 
 class _Rate:
@@ -158,8 +164,7 @@ class Display:
         return min(steps, default=0)
 
     def _overview(self, nodes: list[Node]) -> str:
-        reports = [node.progress for node in nodes]
-        newest = max(reports, key=lambda report: report.get("step", 0), default={})
+        newest = _newest(nodes)
         if "penalties" in newest:
             return f"penalties compared: {newest['penalties']}"
         return (
@@ -170,6 +175,8 @@ class Display:
 
     def _bar(self, nodes: list[Node], columns: int) -> str:
         step, elapsed = self._step(nodes), time.monotonic() - self._began
+        if "penalties" in _newest(nodes):
+            return f"{self._overview(nodes)}, {elapsed:.0f} s"
         if not self._steps:
             return f"step {step}, {elapsed:.0f} s"
         width = max(10, min(40, columns - 50))

@@ -35,6 +35,8 @@ void print_progress(std::ostream& out, const Json& state) {
       << state.at("members").size() + state.at("missing_nodes").size() << " nodes";
   if (const Json progress = state.value("progress", Json()); progress.is_number())
     out << ", progress " << progress;
+  if (const Json penalties = state.value("penalties", Json()); penalties.is_number())
+    out << ", penalties compared: " << penalties;
   if (const Json& objective = state.at("objective"); !objective.is_null())
     out << ", objective " << objective.get<double>();
   if (const Json step = state.value("checkpoint_step", Json()); step.is_number())

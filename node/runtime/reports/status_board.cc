@@ -64,6 +64,8 @@ void StatusBoard::begin_view(const ViewStart& start) {
 void StatusBoard::report(const ParticipantReport& report) {
   const std::lock_guard lock(mutex_);
   status_.figures = figures_of(report.progress);
+  const Progress::Choice& choice = report.progress.choice;
+  status_.penalties = choice.sums > 0 ? std::optional(choice.penalties) : std::nullopt;
   status_.progress = report.job_progress;
   status_.end = {report.end_phase, report.end_reason};
   const TransferCounts transfers = report.transfers.value_or(TransferCounts{});

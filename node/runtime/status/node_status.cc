@@ -55,6 +55,7 @@ Json status_json(const NodeStatus& status) {
       {"views", status.views}};
   json.update(figures_json(status.figures));
   json["progress"] = status.progress ? Json(*status.progress) : Json();
+  if (status.penalties) json["penalties"] = *status.penalties;
   if (status.steps_per_pass > 0) {
     json["steps_per_pass"] = status.steps_per_pass;
     json["pass_limited_by"] = status.pass_limited_by;

@@ -87,8 +87,9 @@ struct NodeStatus {
   std::vector<LinkStatus> links;
   std::vector<NodeWait> waits;  // of this node and its neighbors
   RunFigures figures;
-  std::optional<std::uint64_t> progress;  // of a job of programs: the steps of all of them
-  std::vector<HostStatus> hosts;          // of such a job, ascending
+  std::optional<std::uint64_t> penalties;  // compared so far, while cross-validation runs
+  std::optional<std::uint64_t> progress;   // of a job of programs: the steps of all of them
+  std::vector<HostStatus> hosts;           // of such a job, ascending
   std::optional<std::vector<RecordStatus>> records;  // in the mode "contacts", ascending
   double steps_per_pass = 0;                         // of pairwise gossip; 0: unknown
   std::string pass_limited_by;
