@@ -23,14 +23,17 @@ double usual_step_s(const SimEnding& end) {
   return spans.empty() ? 0 : spans[spans.size() / 2];
 }
 
-// Parts that run on their own, robust rules and nodes that count their own steps may go back.
+// Parts that run on their own, robust rules and nodes that count their own steps may go back. With
+// automatic local steps, the leader alone cannot prove how long its latest strides were (StartRule).
 void judge_own_steps(const SimEnding& end, const Config& config, SimVerdict& verdict) {
   const Settings& s = config.shared;
   if (s.membership.min_nodes > 0 || s.mixing.robust() || s.synchrony.parcels() ||
       gossips_pairwise(config))
     return;
+  const std::size_t back = s.algorithm.adapts_local_steps ? end.configured : 1;
   for (std::size_t k = 1; k < end.steps.size(); ++k)
-    if (const SimEnding::Step& now = end.steps[k]; now.step < end.steps[k - 1].step)
+    if (const SimEnding::Step& now = end.steps[k];
+        now.step < std::min(end.steps[k - 1].step, end.steps[k - std::min(k, back)].step))
       verdict.violations.push_back("steps: " + name_of(end) + " went back from " +
                                    std::to_string(end.steps[k - 1].step) + " to " +
                                    std::to_string(now.step) + when(now.at_s));

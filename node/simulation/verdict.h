@@ -76,7 +76,7 @@ struct SimVerdict : Excuses {
 //                  members. No node begins with an older model, or with none. A better
 //                  checkpoint that a running majority ignores is kept; blank disks have no vote.
 //                  So is one that does not fit, because the others have scaled their rows anew.
-//   steps          the step of a process never goes back.
+//   steps          the step of a process never goes back, except by a few automatic strides.
 //   standstill     one node that dies or freezes again and again hardly stops the others.
 //   waits          a node that stands still for long says so.
 //   farewell       in a calm run, all nodes end soon after the last step.

@@ -201,6 +201,14 @@ set(long_steps --speeds constant --compute-time 2s --set shared.stop.steps=42)
 set(plain_pairwise --set shared.synchrony.mode=pairwise --set shared.membership.checkpoint_every=3)
 simulation_order(guest_of_its_own_view 7 620001930..620001939 CONFIG plain
   SET --set shared.topology.kind=grid --set shared.membership.checkpoint_every=0)
+set(distant_path --set shared.topology.kind=path --compute-time 5ms --latency 20ms
+  --set shared.objective.l2=0.5 --set shared.stop.steps=200 --set shared.stop.gradient_norm=0
+  --set shared.membership.checkpoint_every=0)
+simulation_order(stop_during_a_repair 4 1..25 CONFIG sums
+  SET ${distant_path} --set shared.algorithm.kind=dgd_atc)
+# The ends of the path are several strides apart when the view changes.
+simulation_seeds(loss_between_long_strides "at 1 edge 3>2 half-open 8" 1..20 NODES 4..4 CONFIG sums
+  SET ${distant_path} --set shared.algorithm.local_steps=auto)
 simulation_order(both_kept_out 3 1..20 CONFIG plain
   SET --compute-time 200ms --set shared.algorithm.kind=dgd_atc --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=20 --set local.grace=2)

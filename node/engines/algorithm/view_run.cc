@@ -237,7 +237,10 @@ bool ViewRun<Real>::may_have_ended(const DoneBody& done) {
       settings_.synchrony.parcels()
           ? runner_.progress().step >= stop.steps && !(known.requests & Piggyback::kStepsLeft)
           : node_.step + mixes_apart * static_cast<std::uint64_t>(context_.stride()) >= stop.steps;
+  // A change of the view may come before the frame that carries a request to stop.
+  const auto has_signed_stop = [this](NodeId i) { return member_.state.wishes(i).stop; };
   return last_step || is_out_of_time() || options_.is_asked_to_end() ||
+         std::ranges::any_of(member_.view.members, has_signed_stop) ||
          (known.requests & (Piggyback::kStop | Piggyback::kOutOfTime)) != 0;
 }
 
