@@ -175,9 +175,9 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
 
 void ProgramContext::begin_merge(const Payload& theirs) {
   const auto& [own, weights] = *program.apart;
-  if (program.refuses_jumps) require_mergeable(program.model->type, own, theirs, weights);
   // With fixed ids, a process that returns mixes before its first view, and was not apart.
   if (!role.slot() && program.model->history.begun.number == 0) return;
+  if (program.refuses_jumps) require_mergeable(program.model->type, own, theirs, weights);
   notify(named_warning("merged",
                        "this host was apart from the others; in the mean of both models, "
                        "its part counts " +

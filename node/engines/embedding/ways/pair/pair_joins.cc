@@ -25,7 +25,9 @@ class FixedPairWay final : public PairWay {
   }
 
  private:
+  // The copy has the steps of these members. Without them, an old checkpoint would seem ahead.
   void on_early_copy() override {
+    context_->program.clock->begin_view({members_});
     context_->cluster.options.log("mixing already, while the members still agree on a view");
   }
 };
