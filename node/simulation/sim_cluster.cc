@@ -286,8 +286,14 @@ SimOutcome::Disks SimCluster::disks_now() const {
         }))
       found.common = held;
   const bool diverged = after_outage_ && after_outage_->diverged;
-  found.no_common = !diverged && !found.common && std::all_of(disks_.begin(), disks_.end(), holds);
   const MembershipSettings& settings = all_.config.shared.membership;
+  // The model of the check replaces the exact checkpoints (ViewRun::save_model_of_check).
+  const auto is_checking = [&](const auto& disk) {
+    return settings.checkpoint_every == 0 && disk->held().size() == 1 &&
+           disk->held()[0].view == kModelOnly;
+  };
+  found.no_common = !diverged && !found.common && std::ranges::all_of(disks_, holds) &&
+                    std::ranges::none_of(disks_, is_checking);
   for (const auto& disk : disks_) {
     const std::vector<HeldSnapshot>& held = disk->held();
     if (!found.common || settings.resume == "exact") break;

@@ -209,6 +209,12 @@ simulation_order(stop_during_a_repair 4 1..25 CONFIG sums
 # The ends of the path are several strides apart when the view changes.
 simulation_seeds(loss_between_long_strides "at 1 edge 3>2 half-open 8" 1..20 NODES 4..4 CONFIG sums
   SET ${distant_path} --set shared.algorithm.local_steps=auto)
+simulation_order(early_copy_beside_an_old_disk 3 1..5 CONFIG plain
+  SET --set shared.synchrony.mode=pairwise --set shared.stop.steps=60 --set local.grace=2
+  --speeds constant --compute-time 1s --latency 200ms)
+simulation_order(outage_in_the_check 7 9895245..9895245 CONFIG plain
+  SET --vary-timings --set shared.algorithm.kind=lbfgs --set shared.stop.steps=35
+  --set shared.membership.checkpoint_every=0 --set local.link_window=256 --set local.grace=2)
 simulation_order(both_kept_out 3 1..20 CONFIG plain
   SET --compute-time 200ms --set shared.algorithm.kind=dgd_atc --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=20 --set local.grace=2)

@@ -467,8 +467,10 @@ class OpenJudge {
     if (end == "stopped" && process.hangs && process.program->state.slicer.lacks_steps())
       return "its program hangs";
     if (end == "stopped" && members_.size() == 1 && process.stored_progress) return kResumedAlone;
-    if (end == "stopped" && may_lose_half_in_silence() &&
-        process.program->state.attendance.hosts().missing.size() >= members_.size())
+    if (may_lose_half_in_silence() &&
+        (end == "stopped"
+             ? process.program->state.attendance.hosts().missing.size() >= members_.size()
+             : is_stopped_beside_a_doubt(process)))
       return "stopped after half of the hosts have fallen silent";
     // The last host of the smaller part is alone when the others have given up.
     const auto is_outvoted = [](const HostProcess* one) {
@@ -529,6 +531,20 @@ class OpenJudge {
         return "alone in finish, and a host has fallen silent before";
     }
     return nullptr;
+  }
+
+  // A host of the smaller part waits for the lost ones longer than a stopped one waits for it.
+  bool is_stopped_beside_a_doubt(const HostProcess& process) const {
+    const auto has_given_up = [](const HostProcess* one) {
+      return one->program->end.starts_with("stopped by a signal while waiting");
+    };
+    const auto has_doubted = [](const HostProcess* one) {
+      return one->program->end.starts_with("this host is alone") &&
+             one->program->log.contains("this host is in the smaller part");
+    };
+    return (has_given_up(&process) || has_doubted(&process)) &&
+           std::ranges::any_of(members_, has_given_up) &&
+           std::ranges::any_of(members_, has_doubted);
   }
 
   // Some host that the others could not reach has never come back.
