@@ -518,7 +518,8 @@ class OpenJudge {
       if (names_silence && event.kind == Kind::freeze && event.for_s >= kLongStall_s &&
           end.contains("keep the model of this host") && has_death_in(event))
         return "alone after a death in a long stall";
-      if (names_silence && ends_in_death(event)) return "alone after a death in a long stall";
+      if (names_silence && ends_in_death(event, process))
+        return "alone after a death in a long stall";
       if (names_silence && event.kind == Kind::partition && has_death_in(event))
         return "alone after a death behind a partition";
       // Its witnesses were lost, too, or slept.
@@ -558,13 +559,15 @@ class OpenJudge {
            std::ranges::any_of(hosts_.processes, &HostProcess::is_told_to_end);
   }
 
-  // Its neighbor is still replacing the silent connection, so the end of that proves nothing.
-  bool ends_in_death(const HostEvent& stall) const {
+  // Both ends are still replacing the silent connection, so the end of that proves nothing,
+  // whichever of them survives.
+  bool ends_in_death(const HostEvent& stall, const HostProcess& survivor) const {
     return stall.kind == Kind::freeze && stall.phase == Phase::calm &&
            stall.for_s >= kDoubtedStall_s &&
            std::ranges::any_of(scenario_.events, [&](const HostEvent& event) {
              return event.kind == Kind::kill && event.phase == Phase::finish &&
-                    event.hosts == stall.hosts && event.at_s < kLook_s;
+                    (event.hosts == stall.hosts || stall.hosts[0] == survivor.host()) &&
+                    event.at_s < kLook_s;
            });
   }
 
