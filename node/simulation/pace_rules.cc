@@ -24,7 +24,7 @@ double usual_step_s(const SimEnding& end) {
 }
 
 // Parts that run on their own, robust rules and nodes that count their own steps may go back. With
-// automatic local steps, the leader alone cannot prove how long its latest strides were (StartRule).
+// automatic local steps, the leader alone cannot prove how long its strides were (StartRule).
 void judge_own_steps(const SimEnding& end, const Config& config, SimVerdict& verdict) {
   const Settings& s = config.shared;
   if (s.membership.min_nodes > 0 || s.mixing.robust() || s.synchrony.parcels() ||
