@@ -140,6 +140,7 @@ class Judge {
         timing_decides_(timing_decides(config)),
         in_place_(mixes_in_place(config)),
         parcels_(config.shared.synchrony.parcels()),
+        balances_(config.shared.synchrony.balances_rows()),
         may_diverge_(may_diverge(config.shared)),
         needs_all_rows_(config.shared.membership.needs_all_rows()),
         enough_(can_continue(outcome, plan, reference, config.shared)),
@@ -239,7 +240,7 @@ class Judge {
         return f.kind == Fault::Kind::spoil || f.kind == Fault::Kind::old_disk ||
                f.kind == Fault::Kind::new_disk || f.kind == Fault::Kind::change_graph;
       });
-      if (disks.no_common && !in_place_ && !parcels_ && !may_differ)
+      if (disks.no_common && !in_place_ && !parcels_ && !balances_ && !may_differ)
         return "checkpoints: every node has some, but there is no common one";
       const bool finished_without_it =
           std::any_of(outcome_.nodes.begin(), outcome_.nodes.end(), [&](const SimEnding& other) {
@@ -280,8 +281,8 @@ class Judge {
   const FaultPlan& plan_;
   const SimReference& reference_;
   const double grace_s_;
-  const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, parcels_, may_diverge_,
-      needs_all_rows_, enough_, lacks_votes_;
+  const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, parcels_, balances_,
+      may_diverge_, needs_all_rows_, enough_, lacks_votes_;
 };
 
 // needed: the nodes with lower ids take part from the start.

@@ -215,6 +215,9 @@ simulation_order(early_copy_beside_an_old_disk 3 1..5 CONFIG plain
 simulation_order(outage_in_the_check 7 9895245..9895245 CONFIG plain
   SET --vary-timings --set shared.algorithm.kind=lbfgs --set shared.stop.steps=35
   --set shared.membership.checkpoint_every=0 --set local.link_window=256 --set local.grace=2)
+# While rows move, each node saves its model alone, so the disks have no exact checkpoint in common.
+simulation_seeds(outage_while_rows_move "at 1.792 node 0 kill-all 0 restart 2.895" 1..2
+  NODES 8..8 CONFIG balance SET --vary-timings --compute-time 50ms)
 simulation_order(both_kept_out 3 1..20 CONFIG plain
   SET --compute-time 200ms --set shared.algorithm.kind=dgd_atc --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=20 --set local.grace=2)
