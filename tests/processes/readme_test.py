@@ -97,7 +97,8 @@ class Readme(unittest.TestCase):
         script, = (block for block in blocks("python", README) if "sklearn" in block)
         (self.folder / "fit.py").write_text(script, "utf-8")
         commands = block_with("fit.py").replace("env/bin/python", torch_python())
-        first, second = self.shell(f"{LOOPBACK}\n{commands}").stdout.splitlines()
+        buffered = "unset PYTHONUNBUFFERED"  # each process writes one whole line
+        first, second = self.shell(f"{LOOPBACK}\n{buffered}\n{commands}").stdout.splitlines()
         self.assertEqual(first, second)
         self.assertGreater(float(first.split()[1]), 0.97)
 
